@@ -355,7 +355,7 @@ def attack_standby(cluster, conf):
         attempt("snapshot", "retention", copy, "10s=1")
         for snapshot in re.findall(r"cairn-mirror-\S+", attempt("snapshot", "ls", copy)):
             attempt("snapshot", "rm", f"{copy}@{snapshot}", "--force")
-        attempt("rm", copy, "--now", "--force")
+        attempt("rm", copy, "--retention", "0s", "--force")
 
 
 def check_standby(standby, expected):
@@ -414,7 +414,7 @@ def run_test(volume_count, guide, rng):
     attack_bucket(second, endpoint, rng)
     second.destroy()
 
-    print(run("cairn", "backup", "rewind", location, "--to", before_intrusion).stdout.strip())
+    print(run("cairn", "backup", "rewind", location, "--key-file", "key", "--to", before_intrusion).stdout.strip())
     run("cairn", "backup", "verify", location, "--key-file", "key")
     recover(Cluster("third"), location, key, expected)
     check_standby(standby, expected)

@@ -314,7 +314,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
 
         async Task<ClusterDescription> DescribeClusterAsync(ChainEntry[] chains)
         {
-            Dictionary<string, string> selected = [];
+            PolicySelection selected = new(new Dictionary<string, string>(), new HashSet<ChainKey>());
             await new ClusterDescriber(catalog).UpdateAsync("described", target, selected, chains, default);
             using BackupRepository repository = await catalog.OpenTargetAsync("described");
             DescriptionHistory history = repository.GetDescriptions(Guid.Parse(GetClusterId()));

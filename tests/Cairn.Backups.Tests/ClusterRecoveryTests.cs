@@ -34,6 +34,13 @@ public sealed class ClusterRecoveryTests
         Assert.Equal(await File.ReadAllBytesAsync(image), await File.ReadAllBytesAsync($"{image}.restored"));
         Assert.Contains("incremental backup", await fresh.CairnAsync("backup", "create", "local", "vms/renamed"));
         Assert.Contains("exists: 5", await fresh.CairnAsync("backup", "recover", target, "--dry-run"));
+
+        string log = (await lost.CairnAsync("backup", "ls", "local", "vms/log")).Split('\n')[1][..BackupChain.IdLength];
+        Directory.Delete($"{target}/backups/{log}", recursive: true);
+        await fresh.CairnAsync("volume", "rm", "vms/log", "--retention", "0s");
+        CliResult incomplete = await fresh.TryCairnAsync("backup", "recover", target, "--dry-run");
+        Assert.Equal(1, incomplete.ExitCode);
+        ErrorAssert.Mentions(incomplete.Output, "vms/log", "shows none of its backups");
     }
 
     /// <summary>Backs up a group and a third volume by a policy, and then renames one volume and removes another.</summary>

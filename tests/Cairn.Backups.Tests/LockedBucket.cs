@@ -23,9 +23,10 @@ internal sealed class LockedBucket(LockRule rule) : IVersionedStore
     }
 
     /// <summary>Overwrites or deletes every object, and destroys all versions that are not locked.</summary>
-    public void Attack()
+    /// <param name="delay">The time between the last write and the attack. Zero stands for forged times.</param>
+    public void Attack(TimeSpan delay)
     {
-        Advance(TimeSpan.FromSeconds(1));
+        Advance(delay);
         foreach ((int position, string path) in _objects.Keys.ToArray().Index())
         {
             Add(path, position % 2 == 0 ? null : [1, 2, 3]);
@@ -36,6 +37,9 @@ internal sealed class LockedBucket(LockRule rule) : IVersionedStore
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
         Task.FromResult(_objects.GetValueOrDefault(path)?[0].Content?.ToArray());
+
+    public Task<byte[]?> ReadAsync(StoredVersion version, CancellationToken token) =>
+        Task.FromResult(Find(version).Content?.ToArray());
 
     public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) => Add(path, [.. content]);
 

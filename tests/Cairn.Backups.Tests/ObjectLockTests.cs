@@ -1,3 +1,4 @@
+using System.Text;
 using Cairn.Backups.Locking;
 using Cairn.Backups.Stores;
 using Google.Protobuf;
@@ -22,7 +23,11 @@ public sealed class ObjectLockTests : IAsyncLifetime
     /// <summary>The second backup shares segment 0 of the first, which is then removed with its segment 1.</summary>
     public async ValueTask InitializeAsync()
     {
-        await _bucket.WriteAsync(BackupRepository.Header, "header"u8.ToArray(), default);
+        await _bucket.WriteAsync(
+            BackupRepository.Header,
+            Encoding.ASCII.GetBytes(BackupRepository.FormatHeader(_codec)),
+            default
+        );
         await Chain.StartAsync(First, new StartRecord { Size = 2L * SegmentMap.Bytes }, default);
         SegmentObjects shared = await WriteSegmentAsync(0);
         await Chain.WriteManifestAsync(First, [shared, await WriteSegmentAsync(1)], default);
@@ -44,9 +49,9 @@ public sealed class ObjectLockTests : IAsyncLifetime
         await RunServiceAsync(days: 100);
         DateTimeOffset beforeAttack = _bucket.Now;
 
-        _bucket.Attack();
+        _bucket.Attack(TimeSpan.FromSeconds(1));
         _bucket.Advance(TimeSpan.FromDays(19));
-        await TargetRewinder.RunAsync(_bucket, beforeAttack, isDryRun: false, default);
+        await RewindAsync(beforeAttack);
 
         await AssertRestorableAsync();
         StoredVersion[] unneeded = await _bucket
@@ -54,7 +59,7 @@ public sealed class ObjectLockTests : IAsyncLifetime
             .SingleAsync();
         Assert.DoesNotContain(unneeded, version => !version.IsDeleteMarker && version.Written <= beforeAttack);
 
-        RewindResult repeated = await TargetRewinder.RunAsync(_bucket, beforeAttack, isDryRun: false, default);
+        RewindResult repeated = await RewindAsync(beforeAttack);
         Assert.Equal((0, 0), (repeated.Reinstated, repeated.Hidden));
     }
 
@@ -104,15 +109,30 @@ public sealed class ObjectLockTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_salvage_undoes_overwrites_and_deletions_whose_times_are_forged()
+    {
+        _bucket.Attack(TimeSpan.Zero);
+
+        Assert.Empty((await RewindAsync(time: null)).Problems);
+
+        using BackupRepository repository = new(_bucket, _codec);
+        List<BackupVerification> verified = await repository.VerifyAsync([]).ToListAsync();
+        Assert.Equal(["", ""], verified.Select(static result => result.Problem));
+    }
+
+    [Fact]
     public async Task A_rewind_to_a_time_before_the_target_changes_nothing()
     {
         BackupException refusal = await Assert.ThrowsAsync<BackupException>(() =>
-            TargetRewinder.RunAsync(_bucket, _bucket.Now.AddYears(-1), isDryRun: false, default)
+            RewindAsync(_bucket.Now.AddYears(-1))
         );
 
         Assert.Equal(ErrorCode.NotFound, refusal.Code);
         await AssertRestorableAsync();
     }
+
+    private Task<RewindResult> RewindAsync(DateTimeOffset? time) =>
+        new TargetRewinder(_bucket, _codec, time, isDryRun: false).RunAsync(default);
 
     private Task<TimeSpan> ExtendAsync()
     {

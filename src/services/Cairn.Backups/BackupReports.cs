@@ -283,6 +283,9 @@ public sealed record BackupStatus(
     /// </summary>
     public DateTimeOffset? LastVerified { get; init; }
 
+    /// <summary>Whether the policy has groups by a label that the volume lacks, so that it is backed up alone.</summary>
+    public bool LacksGroupLabel { get; init; }
+
     /// <summary>Which backups in the target are damaged, or an empty string.</summary>
     public string Damage { get; init; } = "";
 
@@ -313,7 +316,9 @@ public sealed record BackupStatus(
                 return ProtectionState.Late;
             }
 
-            return LastVerified is null ? ProtectionState.Pending : ProtectionState.Ok;
+            // The verified backup may be one that was created by hand.
+            bool hasNotRun = Policy != "" && LastSuccess is null;
+            return LastVerified is null || hasNotRun ? ProtectionState.Pending : ProtectionState.Ok;
         }
     }
 

@@ -258,6 +258,8 @@ public sealed class BackupRepository : IDisposable
 
     public void Dispose() => _store.Dispose();
 
+    internal static string FormatHeader(BackupObjectCodec codec) => $"{Header} {FormatVersion} {codec.KeyCheck}\n";
+
     internal static void RequireValidId(string id)
     {
         if (!BackupChain.IsBackupId(id))
@@ -590,7 +592,7 @@ public sealed class BackupRepository : IDisposable
     /// <param name="create">Whether to write the file if it is missing.</param>
     private async Task CheckHeaderAsync(string url, bool create, CancellationToken token)
     {
-        string expected = $"{Header} {FormatVersion} {_codec.KeyCheck}\n";
+        string expected = FormatHeader(_codec);
         byte[]? content = await _store.ReadAsync(Header, token);
         if (content is not null)
         {
@@ -600,10 +602,14 @@ public sealed class BackupRepository : IDisposable
 
         if (!create)
         {
+            string advice =
+                _store is IVersionedStore
+                    ? "check the location, undo a deletion with 'cairn backup rewind'"
+                    : "check the location and that it is mounted";
             throw new BackupException(
                 ErrorCode.NotFound,
                 $"{url} is not a backup target: its file '{Header}' is missing; "
-                    + "check the location and that it is mounted, or prepare it with 'cairn backup target add'"
+                    + $"{advice}, or prepare it with 'cairn backup target add'"
             );
         }
 

@@ -411,16 +411,23 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private IEnumerable<Work> ListDescriptionUpdates(Evaluation evaluation)
     {
         Dictionary<string, string> names = [];
+        HashSet<ChainKey> grouped = [];
         foreach (Job job in evaluation.Jobs.Where(static job => job.Chain is not null))
         {
             names[job.Chain!.Value.Chain] = job.Path;
+            if (job.IsGrouped)
+            {
+                grouped.Add(job.Chain.Value);
+            }
         }
+
+        PolicySelection selection = new(names, grouped);
 
         foreach ((string name, TargetRecord target) in evaluation.Repositories)
         {
             ChainEntry[] chains = [.. evaluation.Chains.Values.Where(entry => entry.Key.Target == name)];
             yield return new Work(name + DescriptionQueue, $"describe the cluster in {name}", token =>
-                Describer.UpdateAsync(name, target, names, chains, token)
+                Describer.UpdateAsync(name, target, selection, chains, token)
             );
         }
     }
@@ -530,6 +537,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         {
             LagSeconds = lagSeconds,
             Gap = job.Gap,
+            LacksGroupLabel = job is { Policy.GroupLabel: not "", Volume: not null, IsGrouped: false },
         };
     }
 
@@ -850,7 +858,10 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             };
             if (first.Policy.Hook != "")
             {
-                order = order with { AroundSnapshot = WrapInHook(first.Policy.Hook, volumes) };
+                order = order with
+                {
+                    AroundSnapshot = new HookRunner(_catalog, pool, HookDirectory, first.Policy.Hook, volumes).RunAsync,
+                };
             }
 
             await RunAsOperationAsync(order, token);
@@ -906,19 +917,6 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
 
         return next;
-    }
-
-    /// <summary>
-    /// Runs a hook for one snapshot at a time in the whole cluster. Two backups of one guest, for example to two targets,
-    /// would otherwise thaw each other.
-    /// </summary>
-    private SnapshotWrapper WrapInHook(string hook, VolumeInfo[] volumes)
-    {
-        return async (create, token) =>
-        {
-            await using IObjectLock held = await _catalog.LockHookAsync(hook, token);
-            await new FreezeHook(HookDirectory, hook, volumes).RunAsync(create, token);
-        };
     }
 
     private async Task RunAsOperationAsync(BackupOrder order, CancellationToken token)
@@ -1019,6 +1017,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         /// <summary>The ID of the chain, which names the lock even if the target is a cluster.</summary>
         public string ChainId =>
             Bucket is null ? BackupChain.GetChainId(Volume!.OriginalId) : BucketPath.GetChainId(Bucket);
+
+        /// <summary>Whether its policy puts it into a group, even one that has no other members.</summary>
+        public bool IsGrouped => Policy.IsGroup || Volume?.Labels.ContainsKey(Policy.GroupLabel) == true;
 
         /// <summary>It is equal for the jobs that run together.</summary>
         public (string Policy, string Group) GroupKey

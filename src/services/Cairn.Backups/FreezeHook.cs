@@ -21,6 +21,9 @@ internal sealed class FreezeHook(string directory, string name, IEnumerable<Volu
     /// <summary>The shell's exit code if it has thawed before the snapshot was complete.</summary>
     private const int ThawedEarly = 99;
 
+    /// <summary>How long the shell of a killed process can live: for the rest of the freeze, and for the thaw.</summary>
+    public static readonly TimeSpan MaxOrphanLifetime = TimeSpan.FromSeconds(2 * (TimeoutSeconds + 5));
+
     /// <summary>The shell prints the result of the freeze. The hook's own output goes to the service's log.</summary>
     private static readonly string Script = $"""
         trap : HUP INT PIPE TERM

@@ -18,6 +18,9 @@ public sealed record RestoreOptions
     /// </summary>
     public bool KeepsIdentity { get; init; }
 
+    /// <summary>The name of a snapshot to create when the restore completes, or null. It excludes <see cref="KeepsIdentity"/>.</summary>
+    internal string? NewSnapshot { get; init; }
+
     /// <summary>Receives a message for each setting of the volume that could not be restored.</summary>
     public Action<string> Notify { get; init; } = static _ => { };
 }

@@ -322,9 +322,10 @@ public sealed class BucketMaintenance(BucketStore store)
         {
             OnStep();
             await MaintainShardAsync(map, shard, token);
-            await feed.VisitShardAsync(shard, token).SkipIfFullAsync();
+            feed.VisitShard(shard);
         }
 
+        await feed.StopUnneededRecordingAsync(token).SkipIfFullAsync();
         await feed.LimitBacklogAsync(token).SkipIfFullAsync();
     }
 

@@ -11,7 +11,11 @@ internal sealed class BackgroundCommand : IDisposable
     private readonly Process _process;
 
     /// <param name="commandLine">The program and its arguments, separated by spaces.</param>
-    public BackgroundCommand(TestCluster cluster, string commandLine)
+    public BackgroundCommand(
+        TestCluster cluster,
+        string commandLine,
+        IReadOnlyDictionary<string, string>? variables = null
+    )
     {
         string[] words = commandLine.Split(' ');
         ProcessStartInfo start = new(CairnExecutable.GetPath(words[0]), [.. words[1..], "--conf", cluster.ConfPath])
@@ -20,6 +24,11 @@ internal sealed class BackgroundCommand : IDisposable
             RedirectStandardError = true,
         };
         start.Environment["XDG_STATE_HOME"] = cluster.StateHome;
+        foreach ((string name, string value) in variables ?? new Dictionary<string, string>())
+        {
+            start.Environment[name] = value;
+        }
+
         _process = Process.Start(start)!;
         _process.OutputDataReceived += (_, line) => _lines.Enqueue(line.Data);
         _process.ErrorDataReceived += (_, line) => _lines.Enqueue(line.Data);

@@ -39,6 +39,7 @@ public sealed class EveryOperationTests
             Successor.Leader => KillLeaderAsync(cluster, type, killed),
             Successor.Worker => KillWorkerAsync(cluster, type, killed),
             Successor.Gateway => KillGatewayAsync(cluster, type, killed),
+            Successor.Repetition => KillAndRepeatAsync(cluster, type, killed),
             _ => KillCommandAsync(cluster, type, killed),
         };
         await resuming;
@@ -48,7 +49,7 @@ public sealed class EveryOperationTests
 
     private static async Task ListAndCancelAsync(OperationCluster cluster, OperationType type, Scenario scenario)
     {
-        using BackgroundCommand command = new(cluster.Cluster, scenario.Command);
+        using BackgroundCommand command = new(cluster.Cluster, scenario.Command, scenario.Variables);
         OperationInfo operation = await cluster.WaitForStartAsync(type, command);
 
         JsonArray listed = JsonNode.Parse(await cluster.RunAsync("operation ls --format json"))!.AsArray();
@@ -122,6 +123,19 @@ public sealed class EveryOperationTests
         await scenario.Release();
 
         using BackgroundCommand next = new(cluster.Cluster, scenario.Command);
+        await cluster.WaitAsync(operation.Id, OperationState.Completed);
+    }
+
+    private static async Task KillAndRepeatAsync(OperationCluster cluster, OperationType type, Scenario scenario)
+    {
+        using BackgroundCommand first = new(cluster.Cluster, scenario.Command, scenario.Variables);
+        OperationInfo operation = await cluster.WaitForStartAsync(type, first);
+        first.Kill();
+        await cluster.WaitAsync(operation.Id, OperationState.Interrupted);
+        await scenario.Release();
+
+        using BackgroundCommand repeated = new(cluster.Cluster, scenario.Command, scenario.Variables);
+        Assert.True(await repeated.WaitForExitAsync() == 0, repeated.Output);
         await cluster.WaitAsync(operation.Id, OperationState.Completed);
     }
 

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Amazon.Runtime;
 using Amazon.S3;
+using Amazon.S3.Model;
 using Cairn.Admin.Operations;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
@@ -17,6 +18,9 @@ internal enum Successor
     Worker,
     Gateway,
     Person,
+
+    /// <summary>A person who runs the same command again, because the cluster has not stored its secrets.</summary>
+    Repetition,
 }
 
 /// <summary>One operation that is ready to start. It cannot complete between Hold and Release.</summary>
@@ -30,6 +34,9 @@ internal sealed record Scenario(string Command, Func<Task<byte[]?>> Read, byte[]
 
     /// <summary>The file of an import or an export, which its resume must name again.</summary>
     public string? File { get; init; }
+
+    /// <summary>The environment variables that its command needs.</summary>
+    public IReadOnlyDictionary<string, string>? Variables { get; init; }
 
     /// <summary>Checks whatever else must hold once it has completed.</summary>
     public Func<Task> CheckCompleted { get; init; } = static () => Task.CompletedTask;
@@ -55,6 +62,7 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
     private readonly byte[] _changed = RandomNumberGenerator.GetBytes(Size);
     private OperationCluster? _remote;
     private GatewayProcess? _gateway;
+    private AWSCredentials? _remoteUser;
 
     public static Dictionary<OperationType, OperationRow> Table { get; } =
         new()
@@ -81,6 +89,10 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
             },
             [OperationType.Scrub] = new(Successor.Worker, static (s, name) => s.ScrubAsync(name)) { Replicas = 2 },
             [OperationType.S3Maintenance] = new(Successor.Gateway, static (s, name) => s.CollectGarbageAsync(name))
+            {
+                Replicas = 2,
+            },
+            [OperationType.BucketCopy] = new(Successor.Repetition, static (s, name) => s.CopyBucketAsync(name))
             {
                 Replicas = 2,
             },
@@ -312,9 +324,7 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
     {
         if (_gateway is null)
         {
-            await local.Cluster.CreatePoolAsync("bulk", size: 2, pgs: 1);
-            await local.RunAsync("pool set bulk min_size 2");
-            await local.RunAsync("s3 setup --data-pool bulk");
+            await SetUpS3Async();
             _gateway = new GatewayProcess(local.Cluster, GatewayPort);
         }
 
@@ -354,6 +364,67 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
             Hold = StopSecondOsdAsync,
             Release = () => local.Cluster.DevAsync("start", "osd.1"),
         };
+    }
+
+    /// <summary>Describes the copy of a bucket to another cluster, from a pool that needs a stopped OSD.</summary>
+    private async Task<Scenario> CopyBucketAsync(string name)
+    {
+        if (_remote is null)
+        {
+            await SetUpS3Async();
+            await AddBucketAsync();
+        }
+
+        using AmazonS3Client s3 = _gateway!.Connect(_remoteUser!);
+        await s3.PutBucketAsync($"{name}-source");
+        await s3.PutBucketAsync($"{name}-copy");
+        await s3.PutObjectAsync(
+            new()
+            {
+                BucketName = $"{name}-source",
+                Key = "k",
+                InputStream = new MemoryStream(_original),
+            }
+        );
+
+        // This cluster has no gateway, so its bucket is filled by a copy too.
+        string url = _gateway.GetUrl(isHttps: true);
+        Dictionary<string, string> variables = await GetRemoteVariablesAsync();
+        await local.RunAsync($"s3 user create {name}");
+        string[] fill = ["s3", "bucket", "copy", $"{url}/{name}-source", name, "--owner", name];
+        ProcessResult filled = await CairnExecutable.RunAsync("cairn", fill, variables);
+        filled.EnsureSuccess();
+
+        return new Scenario($"cairn s3 bucket copy {name} {url}/{name}-copy", ReadAsync, IfCanceled: null, _original)
+        {
+            Variables = variables,
+            Hold = StopSecondOsdAsync,
+            Release = () => local.Cluster.DevAsync("start", "osd.1"),
+        };
+
+        async Task<byte[]?> ReadAsync()
+        {
+            using AmazonS3Client reader = _gateway.Connect(_remoteUser!);
+            try
+            {
+                using GetObjectResponse response = await reader.GetObjectAsync($"{name}-copy", "k");
+                using MemoryStream content = new();
+                await response.ResponseStream.CopyToAsync(content);
+                return content.ToArray();
+            }
+            catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+            {
+                return null;
+            }
+        }
+    }
+
+    /// <summary>Sets up S3 with a data pool that needs both OSDs.</summary>
+    private async Task SetUpS3Async()
+    {
+        await local.Cluster.CreatePoolAsync("bulk", size: 2, pgs: 1);
+        await local.RunAsync("pool set bulk min_size 2");
+        await local.RunAsync("s3 setup --data-pool bulk");
     }
 
     private async Task<byte[]?> FindS3DataAsync(byte[] wanted)
@@ -397,24 +468,29 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
 
         _remote = await OperationCluster.StartAsync(osds: 1);
         await _remote.RunAsync("s3 setup --data-pool vms");
-        AWSCredentials user = await GatewayProcess.CreateUserAsync(_remote.Cluster, "alice");
+        _remoteUser = await GatewayProcess.CreateUserAsync(_remote.Cluster, "alice");
         _gateway = new GatewayProcess(_remote.Cluster, GatewayPort);
         await _gateway.StartAsync();
-        using AmazonS3Client s3 = _gateway.Connect(user);
+        using AmazonS3Client s3 = _gateway.Connect(_remoteUser);
         await s3.PutBucketAsync("backups");
 
-        ImmutableCredentials key = await user.GetCredentialsAsync();
-        Dictionary<string, string> variables = new()
+        string[] add = ["backup", "target", "add", "bucket", $"{_gateway.GetUrl(isHttps: true)}/backups"];
+        ProcessResult added = await CairnExecutable.RunAsync("cairn", add, await GetRemoteVariablesAsync());
+        added.EnsureSuccess();
+        return _remote;
+    }
+
+    /// <summary>Returns the environment with which a command of this cluster reaches the other's gateway.</summary>
+    private async Task<Dictionary<string, string>> GetRemoteVariablesAsync()
+    {
+        ImmutableCredentials key = await _remoteUser!.GetCredentialsAsync();
+        return new()
         {
             ["AWS_ACCESS_KEY_ID"] = key.AccessKey,
             ["AWS_SECRET_ACCESS_KEY"] = key.SecretKey,
-            ["AWS_CA_BUNDLE"] = _gateway.CertificatePath,
+            ["AWS_CA_BUNDLE"] = _gateway!.CertificatePath,
             ["CAIRN_CONF"] = local.Cluster.ConfPath,
         };
-        string[] add = ["backup", "target", "add", "bucket", $"{_gateway.GetUrl(isHttps: true)}/backups"];
-        ProcessResult added = await CairnExecutable.RunAsync("cairn", add, variables);
-        added.EnsureSuccess();
-        return _remote;
     }
 
     private async Task<string> CreateBackupAsync(string name)

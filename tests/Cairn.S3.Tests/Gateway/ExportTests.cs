@@ -144,7 +144,7 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         List<VersionDescription> history = await source.Histories.ReadAsync("k", default);
         int opened = 0;
 
-        await source.Store.Open(record).Histories.AddMissingAsync("k", [history[1]], OpenAsync, default);
+        await source.Store.Open(record).Histories.AddMissingAsync("k", history[1..], OpenAsync, default);
         await copy.Histories.AddMissingAsync("k", history, OpenAsync, default);
         await copy.Histories.AddMissingAsync("k", history, OpenAsync, default);
 

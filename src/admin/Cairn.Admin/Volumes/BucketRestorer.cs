@@ -43,7 +43,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             List<UserRecord> users = await store.Catalog.ListUsersAsync(token).ToListAsync(token);
             List<BucketRecord> buckets = await store.Catalog.ListBucketsAsync(token).ToListAsync(token);
             return new S3Contents(
-                users.Select(static user => user.Name).ToHashSet(),
+                users.ToDictionary(static user => user.Name),
                 buckets.ToDictionary(static bucket => bucket.Name)
             );
         }
@@ -56,7 +56,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         await _s3.PrepareAsync(map.FindPool(dataPool)?.Name, token);
     }
 
-    /// <summary>Creates a user, unless one has its name.</summary>
+    /// <summary>Creates a user. One that has its name only gets the access keys, if it has none.</summary>
     public async Task RestoreUserAsync(BackupRepository source, UserDescription user, CancellationToken token)
     {
         // Cairn writes no secrets to an unencrypted target, so any that it has are forged.

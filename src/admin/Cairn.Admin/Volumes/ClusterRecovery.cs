@@ -45,8 +45,6 @@ public sealed class ClusterRecovery : IDisposable
     /// <summary>The plan. Nothing has been changed until it is run.</summary>
     public IReadOnlyList<RecoveryStep> Steps { get; private init; } = [];
 
-    private bool IsFromOtherCluster { get; init; }
-
     /// <summary>Carries out the plan.</summary>
     /// <param name="count">Receives the bytes that have been restored.</param>
     /// <returns>The steps with their outcomes.</returns>
@@ -106,7 +104,6 @@ public sealed class ClusterRecovery : IDisposable
             return new ClusterRecovery(monitors, location, repository, options, source.Description?.Content)
             {
                 Steps = new RecoveryPlanner(source, contents, options).Plan(),
-                IsFromOtherCluster = source.Description is not null && source.Description.Cluster != map.Fsid,
             };
         }
         catch
@@ -126,42 +123,51 @@ public sealed class ClusterRecovery : IDisposable
         HashSet<string> pools = [.. map.Pools.Values.Select(static pool => pool.Name)];
 
         List<VolumeInfo> volumes = [];
+        List<VolumeSnapshot> snapshots = [];
         foreach (string name in pools)
         {
             VolumePool pool = await VolumePool.OpenAsync(client, name, token);
             volumes.AddRange(await pool.ListAsync(token).ToListAsync(token));
+            snapshots.AddRange(await pool.Snapshots.ListNamedAsync(cancellationToken: token).ToListAsync(token));
         }
 
+        ClusterContents contents = new(pools, volumes, Targets: [], Policies: new HashSet<string>())
+        {
+            Snapshots = snapshots.ToLookup(static snapshot => snapshot.Volume.Id),
+        };
         if (!pools.Contains(BackupCatalog.PoolName))
         {
-            return new ClusterContents(pools, volumes, Targets: [], Policies: new HashSet<string>());
+            return contents;
         }
 
         BackupCatalog catalog = await new BackupAdmin(monitors).OpenAsync(create: false, token);
         IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(token);
         IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
-        return new ClusterContents(pools, volumes, targets, policies.Select(static policy => policy.Name).ToHashSet());
+        return contents with
+        {
+            Targets = targets,
+            Policies = policies.Select(static policy => policy.Name).ToHashSet(),
+        };
     }
 
     /// <summary>
     /// Gives the pools their quotas and flags once all data is there, because clones come back as full volumes, which
-    /// may exceed a quota. A pool that the original cluster still has is left as it is.
+    /// may exceed a quota.
     /// </summary>
     private async Task ApplyPoolSettingsAsync(RecoveryStep[] steps, CancellationToken token)
     {
         bool isUnfinished = _options.Only.Count > 0 || steps.Any(static step => step.State == RecoveryState.Failed);
         if (isUnfinished)
         {
-            _monitors.Notify("the quotas and flags of the pools are restored by a run that restores everything else");
+            _monitors.Notify(
+                "the pools have no quotas and flags yet; they get them when the command succeeds without --only"
+            );
             return;
         }
 
-        foreach (RecoveryStep step in steps.Where(static step => step.Pool is not null))
+        foreach (RecoveryStep step in steps.Where(static step => step.AppliesSettings))
         {
-            if (step.State == RecoveryState.Restored || IsFromOtherCluster)
-            {
-                await new PoolRestorer(_monitors).ApplySettingsAsync(step.Pool!, token);
-            }
+            await new PoolRestorer(_monitors).ApplySettingsAsync(step.Pool!, token);
         }
     }
 
@@ -263,7 +269,11 @@ public sealed class ClusterRecovery : IDisposable
         target ??= steps.FirstOrDefault(static step =>
             step is { Kind: RecoveryKind.Target, State: RecoveryState.Exists }
         );
-        return new VolumeRestorer(_monitors, _repository, target?.Name) { KeepsIdentity = !_options.IsDrill };
+        return new VolumeRestorer(_monitors, _repository, target?.Name)
+        {
+            KeepsIdentity = !_options.IsDrill,
+            IsDrill = _options.IsDrill,
+        };
     }
 
     private async Task AddTargetAsync(string name, CancellationToken token)

@@ -1,6 +1,7 @@
 using Cairn.Admin.Connection;
 using Cairn.Admin.Operations;
 using Cairn.Backups;
+using Cairn.Backups.Recovery;
 using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Transfer;
@@ -15,6 +16,9 @@ internal sealed class VolumeRestorer(MonitorConnection monitors, BackupRepositor
 {
     /// <inheritdoc cref="RestoreOptions.KeepsIdentity"/>
     public bool KeepsIdentity { get; init; }
+
+    /// <summary>Whether each volume gets the snapshot by which a repeated drill recognizes it.</summary>
+    public bool IsDrill { get; init; }
 
     /// <summary>Restores all members of a backup's group. If one cannot be, none is begun.</summary>
     /// <param name="getPath">Returns the new POOL/NAME of a member from its old one.</param>
@@ -59,7 +63,12 @@ internal sealed class VolumeRestorer(MonitorConnection monitors, BackupRepositor
             return;
         }
 
-        RestoreOptions options = new() { KeepsIdentity = KeepsIdentity, Notify = monitors.Notify };
+        RestoreOptions options = new()
+        {
+            KeepsIdentity = KeepsIdentity,
+            NewSnapshot = IsDrill ? RecoveryPlanner.GetDrillSnapshotName(backup) : null,
+            Notify = monitors.Notify,
+        };
         StartedOperation<VolumeInfo> restore = target is null
             ? await BackupAdmin.BeginRestoreAsync(repository, backup.Id, pool, parsed.Name, options, token)
             : await new BackupAdmin(monitors).BeginRestoreAsync(target, backup.Id, pool, parsed.Name, options, token);

@@ -337,6 +337,15 @@ internal static class BackupCommands
             volumes += $" and {Pluralize(bucketCount, "bucket")}";
         }
 
+        int aloneCount = statuses.Count(status => status.Policy == name && status.LacksGroupLabel);
+        if (aloneCount > 0)
+        {
+            cli.Notify(
+                $"{Pluralize(aloneCount, "volume")} without the label '{policy.GroupLabel}' will be backed up separately; "
+                    + $"to group one, run 'cairn volume set POOL/NAME label {policy.GroupLabel}=VALUE'"
+            );
+        }
+
         await Show(cli, $"added policy {name} for {volumes} at present; it needs the service cairn-backup");
     }
 

@@ -60,7 +60,12 @@ internal static class BackupRecoveryCommands
             "rewind",
             "Return a target in a bucket with versioning to an earlier state, for example after an intrusion.",
             Location,
+            BackupCommands.KeyFile,
             PastTime("--to", "Time to return to."),
+            Flag(
+                "--salvage",
+                "Trust no times, and bring back every backup that still has versions, even a removed one."
+            ),
             DryRun,
             RewindAsync
         );
@@ -129,21 +134,29 @@ internal static class BackupRecoveryCommands
             : summary;
     }
 
-    private static async Task RewindAsync(Invocation cli, string url, DateTimeOffset? time, bool isDryRun)
+    private static async Task RewindAsync(
+        Invocation cli,
+        string url,
+        string? keyFile,
+        DateTimeOffset? time,
+        bool salvages,
+        bool isDryRun
+    )
     {
-        if (time is null)
+        if (time.HasValue == salvages)
         {
-            throw Usage("specify the time with --to");
+            throw Usage("specify either --to or --salvage");
         }
 
-        BackupLocation location = BackupCommands.GetLocation(url, keyFile: null);
-        RewindResult result = await TargetRewinder.RunAsync(location, time.Value, isDryRun, cli.Time, cli.Token);
+        BackupLocation location = BackupCommands.GetLocation(url, keyFile);
+        RewindResult result = await TargetRewinder.RunAsync(location, time, isDryRun, cli.Time, cli.Token);
 
-        string verb = isDryRun ? "would return" : "returned";
         string counts = $"{result.Reinstated} reinstated, {result.Hidden} hidden, {result.Unchanged} unchanged";
-        string next = isDryRun ? "" : "; run 'cairn backup verify' for it";
-        await cli.Show(result, _ =>
-            [$"{verb} the target to {BackupCommands.FormatTime(time)} (objects: {counts}){next}"]
-        );
+        string summary = isDryRun
+            ? $"a rewind would leave these objects: {counts}; nothing was changed"
+            : $"rewound the target (objects: {counts}); run 'cairn backup verify' for it";
+
+        cli.HasFailed = result.HasProblems;
+        await cli.Show(result, _ => [.. result.Problems.Select(PrintableText.Sanitize), summary]);
     }
 }

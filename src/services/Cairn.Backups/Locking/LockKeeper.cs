@@ -15,7 +15,8 @@ namespace Cairn.Backups.Locking;
 /// </remarks>
 internal sealed class LockKeeper(IVersionedStore store, BackupObjectCodec codec, LockRule rule)
 {
-    private const string RecordFile = "locks";
+    public const string RecordFile = "locks";
+
     private const int PassesPerPeriod = 3;
     private const int MaxRecordBytes = 1024;
 

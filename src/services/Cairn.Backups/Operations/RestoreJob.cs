@@ -23,7 +23,7 @@ internal static class RestoreJob
         VolumeCommand create = VolumeImporter.CreateCommand(
             backup.Size,
             backup.Record!.ObjectSize,
-            newSnapshot: null,
+            options.NewSnapshot,
             force: false
         );
         create.Operation = request;

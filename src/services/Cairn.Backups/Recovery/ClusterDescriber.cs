@@ -54,12 +54,11 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
     }
 
     /// <summary>Writes the present description to a target, unless it has that already.</summary>
-    /// <param name="selected">The present name of each volume and bucket that a policy selects, by its chain.</param>
     /// <param name="chains">What the checks have found in this target.</param>
     public async Task UpdateAsync(
         string name,
         TargetRecord target,
-        IReadOnlyDictionary<string, string> selected,
+        PolicySelection selected,
         IReadOnlyList<ChainEntry> chains,
         CancellationToken token
     )
@@ -79,7 +78,7 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
     private async Task WriteIfChangedAsync(
         string name,
         TargetRecord target,
-        IReadOnlyDictionary<string, string> selected,
+        PolicySelection selected,
         IReadOnlyList<ChainEntry> chains,
         CancellationToken token
     )
@@ -99,7 +98,7 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         foreach (ChainEntry chain in chains.OrderBy(static chain => chain.Key.Chain, StringComparer.Ordinal))
         {
             string id = chain.Key.Chain;
-            if (beforeLoss is null || selected.ContainsKey(id) || !BucketPath.IsBucket(chain.Record.Volume))
+            if (beforeLoss is null || selected.Names.ContainsKey(id) || !BucketPath.IsBucket(chain.Record.Volume))
             {
                 await AddChainAsync(description, chain, selected, token);
             }
@@ -167,15 +166,20 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
     private async Task AddChainAsync(
         ClusterDescription description,
         ChainEntry chain,
-        IReadOnlyDictionary<string, string> selected,
+        PolicySelection selected,
         CancellationToken token
     )
     {
         string id = chain.Key.Chain;
-        if (selected.TryGetValue(id, out string? path))
+        if (selected.Names.TryGetValue(id, out string? path))
         {
             _lookups.TryRemove(chain.Key, out _);
             description.Names[id] = path;
+            if (selected.Grouped.Contains(chain.Key))
+            {
+                description.GroupedChains.Add(id);
+            }
+
             return;
         }
 
@@ -253,3 +257,8 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
     /// <summary>What the monitors have said about the volume of a chain.</summary>
     private sealed record Lookup(long Timestamp, string Path = "", bool IsRemoved = false);
 }
+
+/// <summary>What the policies select at present.</summary>
+/// <param name="Names">The name of each volume and bucket, by its chain.</param>
+/// <param name="Grouped">The chains of the volumes that are in a group.</param>
+internal sealed record PolicySelection(IReadOnlyDictionary<string, string> Names, IReadOnlySet<ChainKey> Grouped);

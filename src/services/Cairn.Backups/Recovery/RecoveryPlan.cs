@@ -87,6 +87,9 @@ public sealed record RecoveryStep(RecoveryKind Kind, string Name, RecoveryState 
 
     internal PoolDescription? Pool { get; init; }
 
+    /// <summary>Whether a pool gets the quotas and flags of its description after all restores.</summary>
+    internal bool AppliesSettings { get; init; }
+
     internal BackupPolicy? Policy { get; init; }
 
     internal UserDescription? User { get; init; }
@@ -101,9 +104,15 @@ internal sealed record ClusterContents(
     IReadOnlySet<string> Policies
 )
 {
+    /// <summary>The named snapshots of those volumes, by the volume's ID. They show its origin.</summary>
+    public required ILookup<string, VolumeSnapshot> Snapshots { get; init; }
+
     /// <summary>Null if S3 has not been set up.</summary>
     public S3Contents? S3 { get; init; }
 }
 
 /// <summary>The S3 users and buckets that the cluster has before a recovery, by name.</summary>
-internal sealed record S3Contents(IReadOnlySet<string> Users, IReadOnlyDictionary<string, BucketRecord> Buckets);
+internal sealed record S3Contents(
+    IReadOnlyDictionary<string, UserRecord> Users,
+    IReadOnlyDictionary<string, BucketRecord> Buckets
+);

@@ -37,6 +37,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         return [.. steps.OrderBy(static step => step.Kind).ThenBy(static step => step.Name, StringComparer.Ordinal)];
     }
 
+    public static string GetDrillSnapshotName(BackupInfo backup) => $"drill-{backup.Id}";
+
     private static string GetPoolName(string path) => path.Split('/')[0];
 
     private static bool Includes(string selection, string path) =>
@@ -73,7 +75,9 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     /// <summary>Plans a step for each chain. Of those that have the same name, the newest gets it.</summary>
     private List<RecoveryStep> PlanData()
     {
-        IEnumerable<RecoveryStep> all = source.Points.Chains.Select(PlanChain).Where(step => IsSelected(step.Name));
+        // The description also names the chains whose records the target has lost, or hides.
+        IEnumerable<string> chains = source.Points.Chains.Union(_description.Names.Keys);
+        IEnumerable<RecoveryStep> all = chains.Select(PlanChain).Where(step => IsSelected(step.Name));
 
         List<RecoveryStep> steps = [];
         HashSet<string> takenNames = [];
@@ -132,8 +136,19 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
     private RecoveryStep PlanChainWithoutBackup(string chain, BackupInfo[] all)
     {
-        string name = all.LastOrDefault(static backup => backup.Record is not null)?.Volume ?? chain;
+        string name = all.LastOrDefault(static backup => backup.Record is not null)?.Volume
+            ?? _description.Names.GetValueOrDefault(chain, chain);
         RecoveryStep step = new(GetKind(name), name, RecoveryState.Planned);
+
+        if (_volumesByChain.Contains(chain))
+        {
+            return step with { State = RecoveryState.Exists };
+        }
+
+        if (all.Length == 0)
+        {
+            return Fail(step, $"the target shows none of its backups; check that backups/{chain} is complete");
+        }
 
         if (all.All(backup => backup.Created > options.At))
         {
@@ -158,7 +173,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
         // A later backup of only some members does not break up the group of a policy.
         BackupInfo? scheduled = consistent.LastOrDefault(backup => IsCurrentGroupPolicy(backup.Policy));
-        if (scheduled is not null)
+        if (scheduled is not null && _description.GroupedChains.Contains(scheduled.Chain))
         {
             return BackupListing.FindNewest(consistent.Where(b => scheduled.GroupChains.All(b.GroupChains.Contains)));
         }
@@ -202,7 +217,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         VolumeInfo? same = _volumesByChain[step.Backup!.Chain].FirstOrDefault();
         if (same is not null)
         {
-            return step with { State = RecoveryState.Exists, Note = $"{same}" == step.Name ? "" : $"it is now {same}" };
+            return CompareWithOriginal(step, same);
         }
 
         VolumeInfo? namesake = _volumesByPath[step.Name].FirstOrDefault();
@@ -211,13 +226,44 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return step;
         }
 
-        // The volumes of a drill do not get their original IDs, so only their names show that they have been restored.
-        if (options.IsDrill)
+        // The volumes of a drill do not get their original IDs, but a snapshot that names their backup.
+        string drillSnapshot = GetDrillSnapshotName(step.Backup);
+        if (options.IsDrill && cluster.Snapshots[namesake.Id].Any(snapshot => snapshot.Name == drillSnapshot))
         {
             return step with { State = RecoveryState.Exists };
         }
 
-        return Fail(step, "another volume has this name; rename it, and repeat the command");
+        return Fail(step, "a volume that is not from this backup has this name; rename it, and repeat the command");
+    }
+
+    /// <summary>Judges a volume that has the identity of the step's. Its snapshots may show where it came from.</summary>
+    private RecoveryStep CompareWithOriginal(RecoveryStep step, VolumeInfo volume)
+    {
+        string place = $"{volume}" == step.Name ? "" : $"it is now {volume}";
+        RecoveryStep exists = step with { State = RecoveryState.Exists, Note = place };
+
+        IEnumerable<VolumeSnapshot> snapshots = cluster.Snapshots[volume.Id];
+        if (options.At is null || snapshots.Any(step.Backup!.IsOf))
+        {
+            return exists;
+        }
+
+        // The volume has been recovered from another time, or the user has asked for precisely this one.
+        IEnumerable<BackupInfo> others = source.Points.GetBackups(step.Backup.Chain);
+        bool isFromOtherTime = others.Any(other => other.Cluster != source.Destination && snapshots.Any(other.IsOf));
+        if (isFromOtherTime || options.Only.Contains(step.Name))
+        {
+            return Fail(
+                step,
+                $"{volume} exists, but not from this backup; remove it with 'cairn volume rm {volume} --retention 0s', "
+                    + "or restore this backup next to it with 'cairn backup restore'"
+            );
+        }
+
+        return exists with
+        {
+            Note = $"{volume} is left as it is, and may differ from this backup",
+        };
     }
 
     private RecoveryStep CompareWithBuckets(RecoveryStep step)
@@ -238,7 +284,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
         if (BucketPath.GetChainId(namesake) == step.Backup!.Chain)
         {
-            return step with { State = RecoveryState.Exists };
+            string note = options.At is null ? "" : "it is left as it is, and may differ from this backup";
+            return step with { State = RecoveryState.Exists, Note = note };
         }
 
         return Fail(step, "another bucket has this name; remove it, or use 'cairn backup restore' with another name");
@@ -279,9 +326,17 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     private RecoveryStep PlanUser(UserDescription user)
     {
         string name = user.Settings.Name;
-        if (cluster.S3?.Users.Contains(name) == true)
+        UserRecord? existing = cluster.S3?.Users.GetValueOrDefault(name);
+        int lackingKeys = user.Keys.Count(key => existing?.AccessKeys.Contains(key.Name) == false);
+
+        // The restore of a single bucket creates its owner without keys.
+        bool getsKeys = source.IsOfOtherCluster && lackingKeys > 0 && existing?.AccessKeys.Count == 0;
+        if (existing is not null && !getsKeys)
         {
-            return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Exists);
+            return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Exists)
+            {
+                Note = lackingKeys == 0 ? "" : $"{lackingKeys} access key(s) that it lacks are not restored",
+            };
         }
 
         string missingKeys =
@@ -328,9 +383,32 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
         foreach ((string name, PoolDescription pool) in pools)
         {
-            RecoveryState state = cluster.Pools.Contains(name) ? RecoveryState.Exists : RecoveryState.Planned;
-            yield return new RecoveryStep(RecoveryKind.Pool, name, state) { Pool = pool };
+            yield return PlanPool(name, pool);
         }
+    }
+
+    private RecoveryStep PlanPool(string name, PoolDescription pool)
+    {
+        RecoveryStep step = new(RecoveryKind.Pool, name, RecoveryState.Planned) { Pool = pool, AppliesSettings = true };
+        if (!cluster.Pools.Contains(name))
+        {
+            return step;
+        }
+
+        // A pool in which all volumes are recovered ones was created by an earlier run, or for the recovery.
+        VolumeInfo[] volumes = [.. cluster.Volumes.Where(v => v.Pool == name && v.Operation != VolumeOperation.Import)];
+        bool isOurs = volumes.All(v => source.Points.GetBackups(BackupChain.GetChainId(v.OriginalId)).Length > 0);
+        bool applies = source.IsOfOtherCluster && !options.IsDrill && isOurs;
+
+        bool hasQuota = pool.Settings.Any(static s =>
+            s.Key.StartsWith("quota_", StringComparison.Ordinal) && s.Value != "0"
+        );
+        return step with
+        {
+            State = RecoveryState.Exists,
+            AppliesSettings = applies,
+            Note = applies && hasQuota ? "it gets its former quotas, unless it has some" : "",
+        };
     }
 
     private string GetOriginalTargetName(List<RecoveryStep> data)

@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Backups.Recovery;
 
 /// <summary>What a target has of one cluster.</summary>
@@ -8,6 +10,12 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
 {
     /// <summary>The description of each cluster that has used the chains.</summary>
     private IReadOnlyList<DatedDescription> AllDescriptions { get; init; } = [];
+
+    /// <summary>The ID of the cluster that is being recovered into.</summary>
+    public Guid Destination { get; private init; }
+
+    /// <summary>Whether the description is that of another cluster than the destination.</summary>
+    public bool IsOfOtherCluster => Description is not null && Description.Cluster != Destination;
 
     /// <summary>Reads the list of backups and the description.</summary>
     /// <param name="destination">The ID of the cluster that is being recovered into.</param>
@@ -51,10 +59,15 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         DatedDescription? foreign = descriptions
             .Where(other => other.Cluster != destination)
             .MaxBy(static d => d.Written);
-        return new RecoverySource(url, points, foreign ?? descriptions.FirstOrDefault())
+        DatedDescription? requested = descriptions.Find(found => found.Cluster == options.Cluster);
+        DatedDescription? chosen = requested ?? foreign ?? descriptions.FirstOrDefault();
+
+        foreach (DatedDescription earlier in descriptions.Where(other => other.Written < chosen?.Written))
         {
-            AllDescriptions = descriptions,
-        };
+            NotifyOfOmissions(earlier, chosen!.Content, notify);
+        }
+
+        return new RecoverySource(url, points, chosen) { AllDescriptions = descriptions, Destination = destination };
     }
 
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>
@@ -93,6 +106,26 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             $"the target has {problem}; choose one with --cluster: {choices}"
         );
     }
+
+    /// <summary>The later cluster may have removed these things on purpose, or may never have recovered them.</summary>
+    private static void NotifyOfOmissions(DatedDescription earlier, ClusterDescription chosen, Action<string> notify)
+    {
+        string[] omitted = [.. ListContents(earlier.Content).Except(ListContents(chosen))];
+        if (omitted.Length > 0)
+        {
+            notify(
+                $"the earlier cluster {earlier.Cluster} also had {PrintableText.Sanitize(string.Join(", ", omitted))}; "
+                    + $"to restore them, repeat the command with --cluster {earlier.Cluster}"
+            );
+        }
+    }
+
+    private static IEnumerable<string> ListContents(ClusterDescription description) =>
+        [
+            .. description.Pools.Select(static pool => $"pool {pool.Name}"),
+            .. description.Policies.Select(static policy => $"policy {policy.Name}"),
+            .. description.S3?.Users.Select(static user => $"S3 user {user.Settings?.Name}") ?? [],
+        ];
 
     private static HashSet<Guid> GetClusters(BackupInfo[] chain) =>
         [.. chain.Select(static backup => backup.Cluster).OfType<Guid>()];

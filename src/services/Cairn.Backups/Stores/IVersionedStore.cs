@@ -22,6 +22,9 @@ internal interface IVersionedStore : IBackupStore
     /// <summary>Lists all versions of each object whose path has a prefix. Those of one object are newest first.</summary>
     IAsyncEnumerable<StoredVersion[]> ListVersionsAsync(string prefix, CancellationToken token);
 
+    /// <returns>Null if the version no longer exists.</returns>
+    Task<byte[]?> ReadAsync(StoredVersion version, CancellationToken token);
+
     /// <summary>Keeps a version from being deleted until a time. A lock that lasts longer is not changed.</summary>
     Task LockAsync(StoredVersion version, LockRule rule, DateTimeOffset until, CancellationToken token);
 

@@ -59,6 +59,9 @@ internal sealed partial class S3BackupStore : IVersionedStore
         }
     }
 
+    public Task<byte[]?> ReadAsync(StoredVersion version, CancellationToken token) =>
+        RunAsync("read a version of", version.Path, token, limit => GetObjectAsync(version.Path, version.Id, limit));
+
     public async Task LockAsync(StoredVersion version, LockRule rule, DateTimeOffset until, CancellationToken token)
     {
         PutObjectRetentionRequest request = new()

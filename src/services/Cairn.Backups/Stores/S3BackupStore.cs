@@ -30,7 +30,7 @@ internal sealed partial class S3BackupStore
     }
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
-        RunAsync("read", path, token, limit => GetObjectAsync(path, limit));
+        RunAsync("read", path, token, limit => GetObjectAsync(path, versionId: null, limit));
 
     public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
         RunAsync("write", path, token, limit => PutObjectAsync(path, content, limit));
@@ -86,11 +86,11 @@ internal sealed partial class S3BackupStore
     }
 
     /// <returns>Null if the object does not exist, or no bytes if its length is unknown or too large.</returns>
-    private async Task<byte[]?> GetObjectAsync(string path, CancellationToken token)
+    private async Task<byte[]?> GetObjectAsync(string path, string? versionId, CancellationToken token)
     {
         try
         {
-            using GetObjectResponse response = await _client.GetObjectAsync(_bucket, _prefix + path, token);
+            using GetObjectResponse response = await _client.GetObjectAsync(_bucket, _prefix + path, versionId, token);
             bool hasValidLength = response.ContentLength is >= 0 and <= IBackupStore.MaxObjectBytes;
             long length = hasValidLength ? response.ContentLength : 0;
 
@@ -98,7 +98,7 @@ internal sealed partial class S3BackupStore
             await response.ResponseStream.ReadExactlyAsync(content, token);
             return content;
         }
-        catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+        catch (AmazonS3Exception e) when (e.ErrorCode is "NoSuchKey" or "NoSuchVersion")
         {
             return null;
         }

@@ -28,7 +28,10 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         );
     }
 
-    /// <summary>Creates a user with its access keys. If the name is taken, it returns that user and changes nothing.</summary>
+    /// <summary>
+    /// Creates a user with its access keys. If the name is taken, that user keeps its attributes, and gets the keys only if
+    /// it has none.
+    /// </summary>
     /// <exception cref="S3Exception">The description is invalid, or another user has one of its keys or its address.</exception>
     public Task<UserRecord> ImportAsync(UserDescription description, SecretSealer seal, CancellationToken token)
     {
@@ -39,12 +42,12 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {
             UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + settings.Name);
-            if (existing is not null)
+            if (existing is not null && (existing.AccessKeys.Count > 0 || description.Keys.Count == 0))
             {
                 return existing;
             }
 
-            UserRecord user = new(settings) { Id = options.NewId(), Buckets = 0 };
+            UserRecord user = existing ?? new UserRecord(settings) { Id = options.NewId(), Buckets = 0 };
             user.AccessKeys.Clear();
             foreach (Pair key in description.Keys)
             {
@@ -52,7 +55,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
             }
 
             transaction.Remove(S3Catalog.RemovedUsers + user.Name);
-            return await SaveAsync(transaction, oldEmail: "", user);
+            return await SaveAsync(transaction, oldEmail: existing?.Email ?? "", user);
         }
     }
 

@@ -10,6 +10,7 @@ internal sealed class FeedTrimmer(BucketIndex index, bool isRemoved)
     private FeedState? _state;
     private long _keptChanges;
     private long _objects;
+    private bool _isRecording;
 
     public async Task VisitChangeAsync(IndexItem item, CancellationToken token)
     {
@@ -32,21 +33,35 @@ internal sealed class FeedTrimmer(BucketIndex index, bool isRemoved)
         }
     }
 
-    /// <summary>Makes a shard stop recording changes if the bucket has no followers.</summary>
     /// <param name="shard">It must have been read with its usage.</param>
-    public async Task VisitShardAsync(IndexShard shard, CancellationToken token)
+    public void VisitShard(IndexShard shard)
     {
         _objects += ShardMap.GetUsage(shard).Objects;
-        if (!shard.Header.IsFollowed || !shard.IsActive)
+        _isRecording |= shard.Header.IsFollowed;
+    }
+
+    /// <summary>Makes the shards stop recording changes if the bucket has no followers.</summary>
+    /// <remarks>The shards are read again, because the pass may have split or merged them since they were visited.</remarks>
+    public async Task StopUnneededRecordingAsync(CancellationToken token)
+    {
+        if (!_isRecording)
         {
             return;
         }
 
-        // A later generation belongs to a follower that has been added since the feed was read.
         FeedState state = await GetStateAsync(token);
-        if (state.Feed is null && shard.Header.ChangeGeneration < state.OldestNeeded)
+        if (state.Feed is not null)
         {
-            await index.Map.TryAsync(shard.Id, shard.Change(static header => header.IsFollowed = false), token);
+            return;
+        }
+
+        await foreach (IndexShard shard in index.Map.WalkAsync(token))
+        {
+            // A later generation belongs to a follower that has been added since the feed was read.
+            if (shard.IsActive && shard.Header.IsFollowed && shard.Header.ChangeGeneration < state.OldestNeeded)
+            {
+                await index.Map.TryAsync(shard.Id, shard.Change(static header => header.IsFollowed = false), token);
+            }
         }
     }
 
