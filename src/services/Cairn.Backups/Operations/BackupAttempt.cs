@@ -46,10 +46,14 @@ internal sealed class BackupAttempt(
 
     /// <summary>Carries out an order whose locks the caller holds.</summary>
     /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
-    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(BackupOrder order, CancellationToken token)
+    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(
+        BackupOrder order,
+        ChainLocks held,
+        CancellationToken token
+    )
     {
         IReadOnlyList<BackupResult> results = [];
-        await RunAsync(async stopping => results = await BackUpLockedAsync(order, stopping), token);
+        await RunAsync(async stopping => results = await BackUpLockedAsync(order, held, stopping), token);
         return results;
     }
 
@@ -135,16 +139,20 @@ internal sealed class BackupAttempt(
 
         await using ChainLocks held = await catalog.LockAsync(order, SetWaitReason, token);
         SetWaitReason(null);
-        await BackUpLockedAsync(order, token);
+        await BackUpLockedAsync(order, held, token);
 
         void SetWaitReason(string? reason) => run.GetWaitReason = () => reason;
     }
 
-    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(BackupOrder order, CancellationToken token)
+    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(
+        BackupOrder order,
+        ChainLocks held,
+        CancellationToken token
+    )
     {
         // The target may have been changed during the wait for the locks.
         order = order with { Record = await ReadTargetAsync(token), OnCompleted = OnCompleted };
-        IReadOnlyList<BackupResult> results = await new BackupRun(catalog, order, run).RunAsync(token);
+        IReadOnlyList<BackupResult> results = await new BackupRun(catalog, order, held, run).RunAsync(token);
 
         if (BackupCatalog.IsCluster(order.Record))
         {
