@@ -174,7 +174,11 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         foreach ((string path, _) in files)
         {
             _target.Clear();
-            Array.ForEach(intact, file => _target[file.Key] = file.Value);
+            foreach ((string name, byte[] stored) in intact)
+            {
+                _target[name] = stored;
+            }
+
             _target[path] = [1, 2, 3];
             VerificationProgress progress = new(null, static (_, _, _) => { });
             ChainRecord findings = await ChainCheck.RunAsync(OpenChain(), new(), isScrubDue: true, progress, default);

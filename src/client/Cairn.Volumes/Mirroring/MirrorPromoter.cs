@@ -22,7 +22,11 @@ internal sealed class MirrorPromoter(bool force, CancellationToken token)
     /// <summary>Promotes copies, after it has checked that all of them can be.</summary>
     public async Task<MirrorPromotion[]> PromoteTogetherAsync(MirrorCopy[] copies)
     {
-        Array.ForEach(copies, RequirePromotable);
+        foreach (MirrorCopy copy in copies)
+        {
+            RequirePromotable(copy);
+        }
+
         Dictionary<MirrorCopy, string> instants = await ChooseInstantsAsync(copies).NoContext();
         HashSet<MirrorCopy> rolledBack = [.. instants.Keys.Where(copy => GetNewest(copy) != instants[copy])];
         foreach (MirrorCopy copy in rolledBack)

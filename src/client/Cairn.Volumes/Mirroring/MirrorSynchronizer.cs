@@ -111,7 +111,11 @@ internal sealed class MirrorSynchronizer(
             await RemoveOldSnapshotsAsync(delivery.Destination, delivery.Result.Snapshot).NoContext();
         }
 
-        deliveries.ForEach(RequireNameFollowed);
+        foreach (Delivery delivery in deliveries)
+        {
+            RequireNameFollowed(delivery);
+        }
+
         return [.. deliveries];
     }
 
