@@ -137,8 +137,13 @@ internal sealed class VolumeTestContext : IAsyncDisposable
 
             if (command.Operation is not null && OperationTracker.IsQuery(command.Operation))
             {
-                // These monitors apply commands without a sender, so that is the entity of every runner.
-                return _operations.Answer(_monitors.State, entity: "", command.Operation, _monitors.NowMs);
+                // These monitors apply all commands as the administrator, so that is the entity of every runner.
+                return _operations.Answer(
+                    _monitors.State,
+                    ClientCaps.Administrator,
+                    command.Operation,
+                    _monitors.NowMs
+                );
             }
 
             Epoch before = _monitors.Map.Epoch;
