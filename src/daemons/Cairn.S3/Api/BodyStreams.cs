@@ -1,40 +1,8 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using Cairn.Buckets.Export;
 
 namespace Cairn.S3.Api;
-
-/// <summary>A stream that can only be read asynchronously, once.</summary>
-internal abstract class ForwardStream : Stream
-{
-    public override bool CanRead => true;
-
-    public override bool CanSeek => false;
-
-    public override bool CanWrite => false;
-
-    public override long Length => throw new NotSupportedException();
-
-    public override long Position
-    {
-        get => throw new NotSupportedException();
-        set => throw new NotSupportedException();
-    }
-
-    public abstract override ValueTask<int> ReadAsync(
-        Memory<byte> buffer,
-        CancellationToken cancellationToken = default
-    );
-
-    public override void Flush() { }
-
-    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
-
-    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
-}
 
 /// <summary>The decoded body of a request. It ends only after it has been verified.</summary>
 internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) : ForwardStream
