@@ -405,8 +405,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         string name = (await BackUpAsync())[0].Backup.Snapshot;
         await WriteAsync();
 
-        // The only request between choosing the base and opening it is the removal of an abandoned attempt.
-        int objects = _objects.Count;
+        // The only request between choosing the base and opening it is the removal of an abandoned attempt. That
+        // attempt ends once it has written its claim and its start record.
+        int objects = _objects.Count + 1;
         int listing = 0;
         await Assert.ThrowsAsync<IOException>(() =>
             BackUpAsync(_ => _objects.Count > objects ? throw new IOException() : Task.CompletedTask)

@@ -6,7 +6,6 @@ using Cairn.Backups.Verification;
 using Cairn.BackupService;
 using Cairn.Client;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Losses;
 using Cairn.Messaging.Operations;
 
 namespace Cairn.Backups.Tests;
@@ -105,50 +104,6 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
         OperationRecord failed = await ExpectAsync(OperationPhase.Failed);
         Assert.Equal((uint)ErrorCode.PermissionDenied, failed.ErrorNumber);
         Assert.Empty(await fixture.Pool.Snapshots.ListAsync(_name));
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task A_backup_that_has_lost_its_lock_succeeds_only_if_the_next_holder_has_left_it(bool isRemoved)
-    {
-        using MemoryBucket bucket = await UseBucketAsync();
-        await using CairnClient client = await Cluster.ConnectAsync();
-        PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName);
-        BackupOrder order = new(_name, await ReadTargetAsync(), [_volume]);
-        TaskCompletionSource<ChainLocks> rival = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        bucket.OnRequest = TakeOverAsync;
-        Task<CliResult> command = Cluster.TryCairnAsync("backup", "create", _name, $"{_volume}");
-
-        await using (await rival.Task.WaitAsync(Hang.Limit))
-        {
-            using BackupRepository repository = await _catalog.OpenTargetAsync(_name);
-            List<BackupInfo> listed = await Hang.UntilAsync(
-                async () => await repository.ListAsync().ToListAsync(),
-                static backups => backups is [{ IsComplete: true }]
-            );
-            if (isRemoved)
-            {
-                await repository.RemoveAsync([listed[0].Id]);
-            }
-        }
-
-        CliResult result = await command.WaitAsync(Hang.Limit);
-        Assert.Equal(isRemoved, result.ExitCode != 0);
-        Assert.Equal(isRemoved, result.Error.Contains("lost its lock", StringComparison.Ordinal));
-
-        async Task TakeOverAsync(string key)
-        {
-            if (!key.EndsWith("/0.index", StringComparison.Ordinal) || rival.Task.IsCompleted)
-            {
-                return;
-            }
-
-            IReadOnlyList<LockInfo> locks = await catalogPool.ListLocksAsync(ServiceObject.BackupLocks.Name);
-            LockInfo held = locks.Single(other => other.Name.StartsWith(_name, StringComparison.Ordinal));
-            await catalogPool.BreakLockAsync(ServiceObject.BackupLocks.Name, held.Id);
-            rival.SetResult(await _catalog.LockAsync(order, static _ => { }, default));
-        }
     }
 
     [Fact]
@@ -327,11 +282,16 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
         BackupVerification verified = await source.VerifyAndTrackAsync([], progress, default).SingleAsync();
         Assert.Equal([0L, 50L, 100L], percentages.Distinct());
 
-        int steps = 0;
         BackupChain chain = source.GetChain(verified.Backup.Id);
-        chain.OnStep = () => Interlocked.Increment(ref steps);
-        await chain.DeleteDataAsync(verified.Backup.Name, ["0.0", "1.0"], default);
-        Assert.Equal(2, steps);
+        await chain.RemoveAsync(verified.Backup.Name, default);
+        string[] packs = Directory.GetFiles(Location, "?.0", SearchOption.AllDirectories);
+        ConcurrentQueue<int> remainingAtEachStep = new();
+        chain.OnStep = () => remainingAtEachStep.Enqueue(packs.Count(File.Exists));
+
+        await chain.CollectAsync(default);
+
+        Assert.Equal(2, packs.Length);
+        Assert.True(remainingAtEachStep.Count(remaining => remaining < packs.Length) >= packs.Length);
     }
 
     private Task<TargetRecord> ReadTargetAsync() => _catalog.ReadTargetAsync(_name, default);
@@ -344,13 +304,12 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
         OperationRequest request = BackupRequests.ForPolicy(order);
 
         IReadOnlyList<BackupResult> results = [];
-        await using ChainLocks held = await _catalog.LockAsync(order, static _ => { }, default);
         await using OperationRun run = await _catalog.Operations.StartAsync(request, default);
         await run.RunAsync(BackUpAsync, default);
         return Assert.Single(results).Backup.Id;
 
         async Task BackUpAsync(CancellationToken token) =>
-            results = await new BackupRun(_catalog, order, held, run).RunAsync(token);
+            results = await new BackupRun(_catalog, order, run).RunAsync(token);
     }
 
     private async Task<MemoryBucket> UseBucketAsync()

@@ -209,7 +209,7 @@ public sealed class HiddenFileTests
             BackupInfo[] backups = await Chain.ListAsync(default);
             foreach (BackupInfo abandoned in backups.Where(static backup => backup.IsUnfinished))
             {
-                await Chain.RemoveAsync(abandoned.Name, default);
+                await Chain.SupersedeAsync(abandoned.Name, default);
             }
 
             string parent = backups.LastOrDefault(static backup => backup.CanBeParent)?.Name ?? "";

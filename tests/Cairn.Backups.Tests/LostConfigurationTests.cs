@@ -63,7 +63,7 @@ public sealed class LostConfigurationTests(BackupFixture fixture) : IClassFixtur
         BackupOrder order = new(Name, target, [volume]) { Policy = Name };
         await using ChainLocks held = await catalog.LockAsync(order, static _ => { }, default);
         OperationRun? run = await catalog.TryStartAsync(BackupRequests.ForPolicy(order), default);
-        await run!.RunAsync(new BackupRun(catalog, order, held, run).RunAsync, default);
+        await run!.RunAsync(new BackupRun(catalog, order, run).RunAsync, default);
 
         using BackupRepository repository = await catalog.OpenTargetAsync(Name);
         return await repository.ListAsync().CountAsync();

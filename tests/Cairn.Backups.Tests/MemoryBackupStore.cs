@@ -24,7 +24,7 @@ internal sealed class MemoryBackupStore(ConcurrentDictionary<string, byte[]> obj
     public async Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token)
     {
         await StartRequestAsync();
-        if (objects.ContainsKey(path) && Path.GetFileName(path) != "inventory")
+        if (objects.ContainsKey(path) && !BackupChain.HasSeveralWriters(path))
         {
             throw new InvalidOperationException($"{path} was overwritten");
         }

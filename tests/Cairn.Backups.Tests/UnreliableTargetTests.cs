@@ -537,6 +537,40 @@ public sealed class UnreliableTargetTests : IDisposable
     }
 
     [Fact]
+    public async Task A_backup_that_reports_success_survives_a_rival_that_is_paused_at_any_request()
+    {
+        HashSet<bool> outcomes = [];
+        bool wasPaused = true;
+        for (int request = 0; wasPaused; request++)
+        {
+            _store.Objects.Clear();
+            await Chain.StartAsync(GetName(1), new StartRecord(), default);
+            bool? hasSucceeded = null;
+            MemoryBackupStore store = new(_store.Objects) { BeforeRequest = FinishDuringPauseAsync };
+            using BackupRepository rival = new(store, new BackupObjectCodec(null));
+
+            await rival.GetChain(ChainId).SupersedeAsync(GetName(1), default);
+
+            wasPaused = hasSucceeded is not null;
+            bool[] expected = hasSucceeded == true ? [true] : [];
+            BackupInfo[] listed = await Chain.ListAsync(default);
+            Assert.Equal(expected, listed.Select(static backup => backup.IsComplete));
+            outcomes.Add(hasSucceeded == true);
+
+            async Task FinishDuringPauseAsync(int number)
+            {
+                if (number == request)
+                {
+                    await Chain.WriteManifestAsync(GetName(1), [], default);
+                    hasSucceeded = await Record.ExceptionAsync(() => Chain.FinishAsync(GetName(1), default)) is null;
+                }
+            }
+        }
+
+        Assert.Equal(2, outcomes.Count);
+    }
+
+    [Fact]
     public async Task Tombstones_do_not_accumulate()
     {
         await CreateAsync(1, owner: 1);

@@ -13,6 +13,11 @@ namespace Cairn.Backups;
 /// its start record, and only then reads that. The collector reads the records after it has chosen its candidates. So
 /// either the collector sees the new references, or the writer sees the removal.
 /// <para>
+/// A writer cannot know whether an unfinished backup is interrupted or still running. It deletes that backup's claim,
+/// and then looks for its marker. The backup writes its marker, and then looks for its claim. So either the backup
+/// stays, or it does not report success.
+/// </para>
+/// <para>
 /// <see cref="ChainState"/> and <see cref="CollectionPlan"/> make the decisions, and allow for a target that hides
 /// files.
 /// </para>
@@ -166,7 +171,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         // A backup may build only on backups whose data the inventory protects from garbage collection.
         RequireProtected(state, sources: [record.Parent, resumed]);
 
-        // The inventory is written first, so that it names the backup before any of its files exists.
+        foreach (string leftover in state.GetLeftoverClaims())
+        {
+            await store.DeleteAsync(GetClaimPath(leftover), token);
+        }
+
+        // The claim must exist before another writer can learn of the backup, or deleting it would have no effect.
+        await store.WriteAsync(GetClaimPath(name), ArraySegment<byte>.Empty, token);
+
+        // The inventory names the backup before any of its records or data exists.
         Inventory inventory = CreateInventoryWithNewBackup(state, name, record);
         int bytes = await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
         bytes += await WriteAsync(GetStartPath(name), record.ToByteArray(), token);
@@ -182,7 +195,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// </remarks>
     /// <returns>The number of bytes that were written to the target.</returns>
     /// <exception cref="BackupException">
-    /// The inventory no longer protects the backup, which has therefore been removed.
+    /// The inventory no longer protects the backup, or another writer has superseded it. It has then been removed.
     /// </exception>
     public async Task<int> FinishAsync(string name, CancellationToken token)
     {
@@ -201,6 +214,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         // empty marker file then shows that it was finished.
         await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
 
+        await RequireClaimAsync(name, token);
+        await store.DeleteAsync(GetClaimPath(name), token);
         await DeleteTemporaryFilesAsync(state, token);
 
         // The next inventory lists the backups that exist now, with this one still marked as unfinished.
@@ -354,20 +369,20 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await store.DeleteAsync($"{GetManifestPath(name)}.partial", token);
         await store.DeleteAsync($"{GetStartPath(name)}.partial", token);
         await store.DeleteAsync(GetStartPath(name), token);
+        await store.DeleteAsync(GetClaimPath(name), token);
         OnStep();
     }
 
-    /// <summary>
-    /// Deletes files from a backup's data directory. Files that no backup can have written are left alone.
-    /// </summary>
-    public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token)
+    /// <summary>Removes a backup that was listed as unfinished, unless it can have reported success since.</summary>
+    /// <remarks>Its writer may still be running, and this process may be paused at any step.</remarks>
+    public async Task SupersedeAsync(string name, CancellationToken token)
     {
-        return ForEachAsync(files.Where(IsDataFile), DeleteAsync, token);
+        await store.DeleteAsync(GetClaimPath(name), token);
 
-        async Task DeleteAsync(string file, CancellationToken innerToken)
+        byte[]? marker = await store.ReadAsync(GetMarkerPath(name), token);
+        if (marker is null)
         {
-            await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", innerToken);
-            OnStep();
+            await RemoveAsync(name, token);
         }
     }
 
@@ -399,6 +414,19 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
         _pendingTombstones.Clear();
         return plan.Missing;
+    }
+
+    /// <summary>Frees space before a backup. The pruning after that backup tries again, and reports any error.</summary>
+    public async Task TryCollectAsync(CancellationToken token)
+    {
+        try
+        {
+            await CollectAsync(token);
+        }
+        catch (BackupException)
+        {
+            // The backup may fit into the target anyway.
+        }
     }
 
     /// <summary>Returns the next inventory, with a new backup entered as unfinished.</summary>
@@ -464,6 +492,22 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
                     + $"or {InventoryPath} was lost or replaced; try again"
             );
         }
+    }
+
+    /// <summary>Removes a backup and throws if its claim is gone, because its removal may then be under way.</summary>
+    private async Task RequireClaimAsync(string name, CancellationToken token)
+    {
+        byte[]? claim = await store.ReadAsync(GetClaimPath(name), token);
+        if (claim is not null)
+        {
+            return;
+        }
+
+        await RemoveAsync(name, token);
+        throw new BackupException(
+            ErrorCode.ConcurrentChange,
+            $"another backup has taken over from {id}-{name}, or the target has lost {GetClaimPath(name)}; try again"
+        );
     }
 
     /// <summary>
@@ -581,9 +625,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
 
         IEnumerable<DataFile> data = files.Where(static file => !file.IsMarker);
-        foreach (IGrouping<string, DataFile> owned in data.GroupBy(static file => file.Owner))
+        await ForEachAsync(data, DeleteAsync, token);
+
+        async Task DeleteAsync(DataFile file, CancellationToken innerToken)
         {
-            await DeleteDataAsync(owned.Key, owned.Select(static file => file.Name), token);
+            await store.DeleteAsync($"{GetDataDirectory(file.Owner)}/{file.Name}", innerToken);
+            OnStep();
         }
     }
 
@@ -703,6 +750,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
     private string GetTombstonePath(string name) => $"{Records}/{name}{TombstoneSuffix}";
 
+    private string GetClaimPath(string name) => $"{Records}/{name}{ChainState.Claim}";
+
     private string GetDataDirectory(string owner)
     {
         // The name comes from the target, which may be less trusted than this process.
@@ -789,6 +838,6 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     [GeneratedRegex(@"^(finished|[0-9]+\.(index|[0-9]+))(\.partial)?\z")]
     private static partial Regex DataPattern();
 
-    [GeneratedRegex(@"^(inventory|[0-9a-f-]+\.removed)\.[0-9a-f]{32}\.partial\z")]
+    [GeneratedRegex(@"^((inventory|[0-9a-f-]+\.removed)\.[0-9a-f]{32}|[0-9a-f-]+\.running)\.partial\z")]
     private static partial Regex TemporaryPattern();
 }

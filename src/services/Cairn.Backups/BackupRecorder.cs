@@ -80,13 +80,15 @@ internal sealed class BackupRecorder(BackupChain chain, string name)
     /// <summary>Removes the attempt that this one replaces. Its data stays if any of it has been adopted.</summary>
     private async Task RemoveInterruptedAsync(string interrupted, StartRecord record, CancellationToken token)
     {
-        await chain.RemoveAsync(interrupted, token);
+        await chain.SupersedeAsync(interrupted, token);
 
         // The data of an attempt that finished no segment is deleted now, or a backup that keeps failing would fill the
-        // target.
+        // target. Only the collector may do that, because the attempt may have become another backup's parent.
         bool isAdopted = record.Resumes.Contains(interrupted);
-        List<string> unusedFiles = isAdopted ? [] : await chain.ListDataAsync(interrupted, token);
-        await chain.DeleteDataAsync(interrupted, unusedFiles, token);
+        if (!isAdopted)
+        {
+            await chain.TryCollectAsync(token);
+        }
     }
 
     /// <summary>

@@ -830,7 +830,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             return;
         }
 
-        RunOutcome outcome = await RunJobsAsync(group, retention, held, token);
+        RunOutcome outcome = await RunJobsAsync(group, retention, token);
         foreach ((Job job, StatusRecord status) in group.Zip(statuses))
         {
             StatusRecord next = GetNextStatus(job, status, outcome);
@@ -841,12 +841,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
-    private async Task<RunOutcome> RunJobsAsync(
-        Job[] group,
-        BackupSchedule[] retention,
-        ChainLocks held,
-        CancellationToken token
-    )
+    private async Task<RunOutcome> RunJobsAsync(Job[] group, BackupSchedule[] retention, CancellationToken token)
     {
         Job first = group[0];
         RunOutcome outcome = new(StartedMs: NowMs);
@@ -869,7 +864,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                 };
             }
 
-            await RunAsOperationAsync(order, held, token);
+            await RunAsOperationAsync(order, token);
             return outcome;
         }
         catch (VolumeException e) when (e.Reason == ErrorCode.OperationCanceled)
@@ -924,7 +919,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         return next;
     }
 
-    private async Task RunAsOperationAsync(BackupOrder order, ChainLocks held, CancellationToken token)
+    private async Task RunAsOperationAsync(BackupOrder order, CancellationToken token)
     {
         OperationRequest request = BackupRequests.ForPolicy(order);
         OperationRun? run = await _catalog.TryStartAsync(request, token);
@@ -936,7 +931,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
         // The status reports a failure, and the schedule repeats the run. A failed operation would be a second warning.
         run.ClassifyError = static _ => OperationPhase.Aborted;
-        await run.RunAsync(new BackupRun(_catalog, order, held, run).RunAsync, token);
+        await run.RunAsync(new BackupRun(_catalog, order, run).RunAsync, token);
     }
 
     private void ReportCompleted(IReadOnlyList<BackupResult> results)

@@ -25,6 +25,7 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     public const string Start = ".start";
     public const string Manifest = ".manifest";
     public const string Tombstone = ".removed";
+    public const string Claim = ".running";
 
     /// <summary>The name of the file in a backup's data directory that shows that the backup was finished.</summary>
     public const string Marker = "finished";
@@ -86,6 +87,13 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
 
         bool hasOwnOrLaterManifest = GetNames(Manifest).Any(other => string.CompareOrdinal(other, name) >= 0);
         return !hasOwnOrLaterManifest;
+    }
+
+    /// <summary>The backups that still have a claim, although they have ended or have never entered the inventory.</summary>
+    public string[] GetLeftoverClaims()
+    {
+        IEnumerable<string> unfinished = GetBackups().Where(IsUnfinished);
+        return [.. GetNames(Claim).Except(unfinished)];
     }
 
     public bool HasSameRecords(ChainState other) =>

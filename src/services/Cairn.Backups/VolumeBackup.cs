@@ -251,25 +251,13 @@ internal sealed class VolumeBackup(
 
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != except))
         {
-            await chain.RemoveAsync(abandoned.Name, token);
+            await chain.SupersedeAsync(abandoned.Name, token);
 
             // A full backup may have filled the target. No other backup can have used its data.
             if (except is null && abandoned.Record?.Parent == "" && Newest is not null)
             {
-                await TryCollectAsync(token);
+                await chain.TryCollectAsync(token);
             }
-        }
-    }
-
-    private async Task TryCollectAsync(CancellationToken token)
-    {
-        try
-        {
-            await chain.CollectAsync(token);
-        }
-        catch (BackupException)
-        {
-            // The pruning after the backup tries again, and reports the error.
         }
     }
 

@@ -38,27 +38,6 @@ internal sealed class BackupChecker(BackupWorld world)
         }
     }
 
-    /// <summary>
-    /// Releases the backups that a racing writer has removed. Without the lock, a writer takes a running backup for an
-    /// interrupted one, and its removal can arrive after that backup has finished. <c>BackupRun</c>, which is outside
-    /// this simulation, therefore looks again before it reports a backup that has lost its lock.
-    /// </summary>
-    public void ReleaseSuperseded(IEnumerable<BackupResult> results)
-    {
-        foreach (BackupInfo backup in results.Select(static result => result.Backup))
-        {
-            // A removal leaves a manifest that is written between its first step and its tombstone.
-            string record = $"backups/{backup.Chain}/{backup.Name}";
-            bool hasManifest = world.Target.Written.Contains(record + ChainState.Manifest);
-            bool isRemoved = !hasManifest || world.Target.Written.Contains(record + ChainState.Tombstone);
-            if (isRemoved && world.Model.Retained.Contains(backup))
-            {
-                world.Model.Release(backup.Id);
-                world.Count("checked", "backup that a racing writer has removed");
-            }
-        }
-    }
-
     public void RequireNoManualExpiry()
     {
         BackupInfo? manual = world.Expired.Find(backup => world.Model.GetInstant(backup).Policy == "");

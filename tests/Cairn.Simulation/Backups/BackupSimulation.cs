@@ -205,11 +205,6 @@ public sealed class BackupSimulation
         _world.Target.EndFaults();
         _simCluster.Coverage.Count("killed", "process", _hosts.RemoveAll(static host => !host.Process.IsRunning));
 
-        if (hasRacingWriters)
-        {
-            _checker.ReleaseSuperseded(commands.SelectMany(static command => command.Results));
-        }
-
         // The successor of an expired backup may have been removed by the other command.
         _checker.RequireNoManualExpiry();
         if (!hasRacingWriters && !activities.Contains(Activity.Removal))

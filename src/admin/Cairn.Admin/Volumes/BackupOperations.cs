@@ -67,7 +67,7 @@ internal sealed class BackupOperations(
             await using (held)
             {
                 BackupAttempt attempt = new(catalog, request, run, BackupRunner.Caller);
-                return await attempt.BackUpAsync(order with { Progress = count.CountData() }, held, stopping);
+                return await attempt.BackUpAsync(order with { Progress = count.CountData() }, stopping);
             }
         }
 

@@ -209,7 +209,7 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
             _hasUncollectedData = true;
             if (unfinished != except)
             {
-                await chain.RemoveAsync(unfinished.Name, token);
+                await chain.SupersedeAsync(unfinished.Name, token);
             }
         }
     }

@@ -111,10 +111,9 @@ public sealed class TargetRewinder
 
         foreach (string prefix in Prefixes)
         {
-            // A name that ends with a slash is not one of ours, and some servers cannot hide it.
             IAsyncEnumerable<StoredVersion[]> objects = _store
                 .ListVersionsAsync(prefix, token)
-                .Where(static versions => !versions[0].Path.EndsWith('/'));
+                .Where(static versions => IsRewound(versions[0].Path));
             await Concurrency.ForEachAsync(
                 objects,
                 BackupChain.MaxRequests,
@@ -124,6 +123,13 @@ public sealed class TargetRewinder
         }
 
         return _result;
+    }
+
+    private static bool IsRewound(string path)
+    {
+        // A name that ends with a slash is not one of ours, and some servers cannot hide it. A claim matters only to
+        // the process that wrote it.
+        return !path.EndsWith('/') && Path.GetExtension(path) != ChainState.Claim;
     }
 
     private static bool HasContentOf(StoredVersion latest, StoredVersion wanted)

@@ -46,14 +46,10 @@ internal sealed class BackupAttempt(
 
     /// <summary>Carries out an order whose locks the caller holds.</summary>
     /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
-    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(
-        BackupOrder order,
-        ChainLocks held,
-        CancellationToken token
-    )
+    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(BackupOrder order, CancellationToken token)
     {
         IReadOnlyList<BackupResult> results = [];
-        await RunAsync(async stopping => results = await BackUpLockedAsync(order, held, stopping), token);
+        await RunAsync(async stopping => results = await BackUpLockedAsync(order, stopping), token);
         return results;
     }
 
@@ -139,20 +135,16 @@ internal sealed class BackupAttempt(
 
         await using ChainLocks held = await catalog.LockAsync(order, SetWaitReason, token);
         SetWaitReason(null);
-        await BackUpLockedAsync(order, held, token);
+        await BackUpLockedAsync(order, token);
 
         void SetWaitReason(string? reason) => run.GetWaitReason = () => reason;
     }
 
-    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(
-        BackupOrder order,
-        ChainLocks held,
-        CancellationToken token
-    )
+    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(BackupOrder order, CancellationToken token)
     {
         // The target may have been changed during the wait for the locks.
         order = order with { Record = await ReadTargetAsync(token), OnCompleted = OnCompleted };
-        IReadOnlyList<BackupResult> results = await new BackupRun(catalog, order, held, run).RunAsync(token);
+        IReadOnlyList<BackupResult> results = await new BackupRun(catalog, order, run).RunAsync(token);
 
         if (BackupCatalog.IsCluster(order.Record))
         {

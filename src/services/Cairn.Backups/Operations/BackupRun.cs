@@ -14,9 +14,9 @@ using Cairn.Volumes.Operations;
 namespace Cairn.Backups.Operations;
 
 /// <summary>Carries out one order: it backs up, removes what has expired, and has the result checked.</summary>
-/// <param name="locks">The locks of the order's chains, which the caller has taken.</param>
+/// <remarks>The caller holds the locks.</remarks>
 /// <param name="run">Receives the progress, the reason for a wait and the outcome.</param>
-internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, ChainLocks locks, OperationRun run)
+internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, OperationRun run)
 {
     /// <returns>The new backups, preceded by the interrupted ones that were completed first.</returns>
     public async Task<IReadOnlyList<BackupResult>> RunAsync(CancellationToken token)
@@ -181,7 +181,6 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, ChainL
             throw;
         }
 
-        await RequireRetainedAsync(repository, results, token);
         run.Outcome = $"created backup {string.Join(" and ", results.Select(static result => result.Backup.Id))}";
         order.OnCompleted(results);
 
@@ -200,42 +199,6 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, ChainL
         }
 
         return results;
-    }
-
-    /// <summary>Requires that no other writer has removed the new backups.</summary>
-    /// <remarks>
-    /// The next holder of a lock takes a running backup for an interrupted one, and its removal can arrive after that
-    /// backup has finished. A run that has lost a lock therefore waits for that writer, and then looks again.
-    /// </remarks>
-    private async Task RequireRetainedAsync(
-        BackupRepository repository,
-        IReadOnlyList<BackupResult> results,
-        CancellationToken token
-    )
-    {
-        if (await locks.AreHeldAsync(token))
-        {
-            return;
-        }
-
-        // The remaining locks are released first, because locks must be taken in the order of their chains.
-        await locks.DisposeAsync();
-        await using ChainLocks retaken = await catalog.LockAsync(order, SetWaitReason, token);
-        SetWaitReason(null);
-
-        foreach (BackupInfo created in results.Select(static result => result.Backup))
-        {
-            BackupInfo[] listed = await repository.GetChain(created.Chain).ListAsync(token);
-            if (!listed.Any(backup => backup.Id == created.Id && backup.IsComplete))
-            {
-                throw new BackupException(
-                    ErrorCode.ConcurrentChange,
-                    $"backup {created.Id} lost its lock while it ran, and has been removed; try again"
-                );
-            }
-        }
-
-        void SetWaitReason(string? reason) => run.GetWaitReason = () => reason;
     }
 
     /// <summary>The service also does this by itself, but a cluster need not have one.</summary>

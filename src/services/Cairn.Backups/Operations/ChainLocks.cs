@@ -1,7 +1,7 @@
 namespace Cairn.Backups.Operations;
 
 /// <summary>
-/// The locks of some chains in one target. Their loss does not stop a backup, but it must then check its result.
+/// The locks of some chains in one target. They only avoid duplicate work, so their loss does not stop a backup.
 /// </summary>
 /// <remarks>
 /// The key of an operation cannot replace them. It is free as soon as the operation is canceled, although the runner
@@ -43,31 +43,11 @@ internal sealed class ChainLocks : IAsyncDisposable
         }
     }
 
-    /// <summary>Asks the cluster whether all locks have been held without interruption.</summary>
-    public async Task<bool> AreHeldAsync(CancellationToken token)
-    {
-        try
-        {
-            foreach (IObjectLock held in _held)
-            {
-                await held.RenewAsync(token);
-            }
-
-            return true;
-        }
-        catch (Exception e) when (e is LockLostException or ObjectNotFoundException)
-        {
-            return false;
-        }
-    }
-
     public async ValueTask DisposeAsync()
     {
         foreach (IObjectLock held in _held)
         {
             await held.DisposeAsync();
         }
-
-        _held.Clear();
     }
 }
