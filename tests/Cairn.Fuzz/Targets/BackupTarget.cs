@@ -2,9 +2,11 @@ using System.Collections.Concurrent;
 using System.IO.Hashing;
 using System.Text;
 using Cairn.Backups;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Format;
 using Cairn.Backups.Records;
 using Cairn.Backups.Stores;
+using Cairn.Buckets.Records;
 using Cairn.Fuzz.Inputs;
 using Cairn.Volumes.Copying;
 using Google.Protobuf;
@@ -20,6 +22,7 @@ internal sealed class BackupTarget : FuzzTarget
     private const string Chain = "0123456789abcdef";
     private const string Backup = "00000001-0000000a";
     private const string PackPath = $"data/{Chain}/{Backup}/0.0";
+    private const long PageNumber = 1;
     private const int PackBlocks = 2;
     private const int PackBytes = PackBlocks * SegmentMap.BlockBytes;
     private const int ChecksumBytes = 16;
@@ -35,6 +38,9 @@ internal sealed class BackupTarget : FuzzTarget
 
         /// <summary>The Zstandard frame of a pack.</summary>
         CompressedPack,
+
+        /// <summary>The header and one page of a bucket's backup, and the index of its data.</summary>
+        BucketArchive,
     }
 
     public override string Name => "backups";
@@ -88,22 +94,85 @@ internal sealed class BackupTarget : FuzzTarget
             .AddChoice(Kind.CompressedPack)
             .AddRest(StoredPack.AsSpan(..^ChecksumBytes))
             .ToArray();
+
+        yield return CreateArchiveSeed(index);
     }
 
     protected override bool Parse(InputReader input)
     {
-        if (input.ReadChoice<Kind>() == Kind.CompressedPack)
+        Kind kind = input.ReadChoice<Kind>();
+        if (kind == Kind.CompressedPack)
         {
             return DecodePack(input.ReadRest());
         }
 
         MemoryStore store = new();
         store.Objects[PackPath] = StoredPack;
+        if (kind == Kind.BucketArchive)
+        {
+            return UseArchiveAsync(store, input).GetAwaiter().GetResult();
+        }
+
         store.AddRecord($"backups/{Chain}/inventory", input.ReadMessage<Inventory>());
         store.AddRecord($"backups/{Chain}/{Backup}{ChainState.Start}", input.ReadMessage<StartRecord>());
         store.AddRecord($"backups/{Chain}/{Backup}{ChainState.Manifest}", input.ReadMessage<Manifest>());
         store.AddRecord($"data/{Chain}/{Backup}/{DataFile.GetIndexName(0)}", input.ReadMessage<SegmentIndex>());
         return UseRepositoryAsync(new BackupRepository(store, Codec)).GetAwaiter().GetResult();
+    }
+
+    private static byte[] CreateArchiveSeed(SegmentIndex index)
+    {
+        ArchiveHeader header = new() { Bucket = new() { Settings = new() }, NextNumber = PageNumber + 1 };
+        header.Pages.Add(new ArchiveHeader.Types.Page { FirstKey = "key", Number = PageNumber });
+        header.Data.Add(new ArchiveHeader.Types.DataSegment { Bytes = PackBytes, LiveBytes = 100 });
+
+        ArchivedVersion version = new() { Description = new VersionDescription { Attributes = new() } };
+        version.Extents.Add(new ArchiveExtent { Offset = 10, Length = 100 });
+        ArchivePage page = new();
+        page.Keys.Add(new ArchivedKey { Key = "key", Versions = { version } });
+
+        return new InputWriter()
+            .AddChoice(Kind.BucketArchive)
+            .AddMessage(header)
+            .AddMessage(page)
+            .AddMessage(index)
+            .ToArray();
+    }
+
+    /// <returns>Whether the data of all versions was read.</returns>
+    private static async Task<bool> UseArchiveAsync(MemoryStore store, InputReader input)
+    {
+        SegmentObjects header = store.AddSegment(ArchiveOptions.FirstHeaderNumber, input.ReadMessage<ArchiveHeader>());
+        SegmentObjects page = store.AddSegment(PageNumber, input.ReadMessage<ArchivePage>());
+        store.AddRecord($"data/{Chain}/{Backup}/{DataFile.GetIndexName(0)}", input.ReadMessage<SegmentIndex>());
+        SegmentObjects data = new(0, Backup, Packs: []);
+
+        ArchiveReader reader = new(new BackupChain(store, Codec, Chain), [data, page, header]);
+        try
+        {
+            await reader.ReadHeaderAsync(CancellationToken.None);
+            ArchivePage content = await reader.ReadPageAsync(PageNumber, CancellationToken.None);
+            foreach (ArchivedVersion version in content.Keys.SelectMany(static key => key.Versions))
+            {
+                await RequireWholeDataAsync(reader, version);
+            }
+
+            return true;
+        }
+        catch (BackupException)
+        {
+            return false;
+        }
+    }
+
+    private static async Task RequireWholeDataAsync(ArchiveReader reader, ArchivedVersion version)
+    {
+        await using Stream source = reader.Open(version);
+        using MemoryStream copy = new();
+        await source.CopyToAsync(copy);
+
+        long expected = version.Extents.Sum(static extent => (long)extent.Length);
+        Require(copy.Length == expected, "the data of a version is not as long as its extents");
     }
 
     /// <summary>Returns text with repetitions, so that its frame has Huffman-coded literals and sequences.</summary>
@@ -127,6 +196,12 @@ internal sealed class BackupTarget : FuzzTarget
         bool hasRestored = false;
         await foreach (BackupVerification verification in repository.VerifyAsync(ids: []))
         {
+            // The backup of a bucket is not restored as a volume. Its content is the subject of another kind of input.
+            if (verification.Backup.IsOfBucket)
+            {
+                continue;
+            }
+
             bool isRestored = await TryRestoreAsync(repository, verification.Backup);
             Require(isRestored || verification.Problem.Length > 0, "a verified backup cannot be restored");
             hasRestored |= isRestored;
@@ -170,6 +245,24 @@ internal sealed class BackupTarget : FuzzTarget
 
         public void AddRecord(string path, IMessage record) =>
             Objects[path] = [.. Codec.Encode(path, record.ToByteArray())];
+
+        /// <summary>Stores a header or a page as a segment with one pack.</summary>
+        public SegmentObjects AddSegment(long number, IMessage message)
+        {
+            using MemoryStream content = new();
+            message.WriteDelimitedTo(content);
+            int blocks = (int)(content.Length / SegmentMap.BlockBytes) + 1;
+            content.SetLength(blocks * SegmentMap.BlockBytes);
+
+            string path = $"data/{Chain}/{Backup}/{DataFile.GetPackName(number, 0)}";
+            Objects[path] = [.. Codec.Encode(path, content.ToArray())];
+
+            SegmentIndex index = new();
+            index.Packs.Add(new SegmentIndex.Types.Pack { Owner = Backup, Blocks = blocks });
+            index.Extents.Add(new SegmentIndex.Types.Extent { Count = blocks });
+            AddRecord($"data/{Chain}/{Backup}/{DataFile.GetIndexName(number)}", index);
+            return SegmentObjects.From(number, Backup, index);
+        }
 
         public Task<byte[]?> ReadAsync(string path, CancellationToken token)
         {
