@@ -583,6 +583,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
     {
         string name = $"{Guid.NewGuid():N}";
         BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), backup, default);
+        restore.KeepsIdentity = true;
         await restore.RunAsync(_bucket.Store, name, dataPool: 0, progress: null, default);
         return await (await TestBucket.OpenAsync(s3.Client, name)).DescribeAsync();
     }

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Cairn.BackupService;
+using Cairn.Backups.Archives;
 using Cairn.Buckets;
 using Cairn.Buckets.Records;
 using Cairn.Client;
@@ -64,6 +65,37 @@ public sealed class BucketRecoveryTests
     }
 
     [Fact]
+    public async Task A_bucket_that_is_restored_elsewhere_does_not_take_the_place_of_its_original()
+    {
+        await using InProcessCluster production = await InProcessCluster.StartAsync();
+        await using InProcessCluster spare = await InProcessCluster.StartAsync();
+        await using CairnClient client = await production.ConnectAsync();
+        string target = Directory.CreateDirectory($"{production.DataDirectory}/target").FullName;
+        await BucketFixture.SetUpS3Async(production);
+        await production.CreatePoolAsync(BackupCatalog.PoolName);
+        TestBucket photos = await TestBucket.CreateAsync(client, "photos", Versioning.Unversioned);
+        await production.CairnAsync("backup", "target", "add", "local", target);
+        string first = GetId(await production.CairnAsync("backup", "create", "local", "s3://photos"));
+
+        await spare.CairnAsync("backup", "recover", target, "--drill");
+        string repeated = await spare.CairnAsync("backup", "recover", target, "--drill");
+        await photos.PutAsync("new", 100);
+        await production.CairnAsync("backup", "create", "local", "s3://photos");
+        CliResult afterDrill = await spare.TryCairnAsync("backup", "recover", target, "--dry-run");
+
+        Assert.DoesNotContain("restored", repeated);
+        ErrorAssert.Mentions(afterDrill.Output, "failed: 1", "another bucket has this name");
+
+        await using CairnClient spareClient = await spare.ConnectAsync();
+        await (await TestBucket.OpenAsync(spareClient, "photos")).Bucket.RemoveAsync();
+        await spare.CairnAsync("backup", "restore", target, first, "--bucket", "photos");
+        TestBucket copy = await TestBucket.OpenAsync(spareClient, "photos");
+
+        Assert.Equal(first, copy.Bucket.Record.Restored.Backup);
+        Assert.NotEqual(BackupChain.GetChainId(first), BucketPath.GetChainId(copy.Bucket.Record));
+    }
+
+    [Fact]
     public async Task An_unencrypted_target_and_its_service_get_no_secrets_and_a_full_cluster_is_backed_up()
     {
         await using InProcessCluster cluster = await InProcessCluster.StartAsync();
@@ -100,7 +132,7 @@ public sealed class BucketRecoveryTests
         await cluster.CairnAsync("osd", "unset", "full");
         await cluster.WaitForCleanAsync();
 
-        string id = created.Split(':')[0].Split(' ')[^1];
+        string id = GetId(created);
         CliResult asFile = await cluster.TryCairnAsync("backup", "restore", "local", id, "--file", $"{target}/image");
         await cluster.CairnAsync("backup", "restore", "local", id, "--bucket", "copy");
         Assert.Contains("restore it with --bucket", asFile.Error);
@@ -114,6 +146,9 @@ public sealed class BucketRecoveryTests
         CliResult withoutKey = await cluster.TryCairnAsync("backup", "restore", "local", id, "--bucket", "unreadable");
         Assert.Contains("CANNOT BE READ", withoutKey.Error);
     }
+
+    /// <summary>Returns the ID in the output of 'cairn backup create'.</summary>
+    private static string GetId(string created) => created.Split(':')[0].Split(' ')[^1];
 
     private static ServiceClient Connect(InProcessCluster cluster, string entity) =>
         new(CairnClientOptions.FromFile(cluster.ConfPath, entity));

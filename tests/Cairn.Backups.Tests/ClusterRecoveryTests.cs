@@ -43,6 +43,28 @@ public sealed class ClusterRecoveryTests
         ErrorAssert.Mentions(incomplete.Output, "vms/log", "shows none of its backups");
     }
 
+    [Fact]
+    public async Task A_volume_from_an_older_target_is_not_reported_as_recovered_from_a_newer_one()
+    {
+        await using InProcessCluster lost = await InProcessCluster.StartAsync();
+        await using InProcessCluster fresh = await InProcessCluster.StartAsync();
+        await lost.CreatePoolAsync("vms");
+        await lost.CreatePoolAsync(BackupCatalog.PoolName);
+        await lost.CairnAsync("volume", "create", "vms/db", "1M");
+        foreach (string name in new[] { "older", "newer" })
+        {
+            string location = Directory.CreateDirectory($"{lost.DataDirectory}/{name}").FullName;
+            await lost.CairnAsync("backup", "target", "add", name, location);
+            await lost.CairnAsync("backup", "create", name, "vms/db");
+        }
+
+        await fresh.CairnAsync("backup", "recover", $"{lost.DataDirectory}/older");
+        CliResult second = await fresh.TryCairnAsync("backup", "recover", $"{lost.DataDirectory}/newer");
+
+        Assert.Equal(1, second.ExitCode);
+        ErrorAssert.Mentions(second.Output, "vms/db was recovered from an older backup");
+    }
+
     /// <summary>Backs up a group and a third volume by a policy, and then renames one volume and removes another.</summary>
     private static async Task BackUpAsync(InProcessCluster cluster, string target, string image)
     {

@@ -23,6 +23,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Whether the gateways get access to the original data pool of a bucket if they lack it.</summary>
     public bool GrantsDataPool { get; init; }
 
+    /// <summary>Whether this cluster takes the place of the one that has created the backups.</summary>
+    public bool ReplacesCluster { get; init; }
+
     /// <inheritdoc cref="BucketRestore.OnLost"/>
     public Action<string>? OnLost { get; init; }
 
@@ -78,7 +81,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         CancellationToken token
     )
     {
-        BucketRestore restore = await BucketRestore.OpenAsync(source.GetChain(backup.Id), backup, token);
+        BackupChain chain = source.GetChain(backup.Id);
+        BucketRestore restore = await BucketRestore.OpenAsync(chain, backup, token);
+        restore.KeepsIdentity = ReplacesCluster || await IsOwnChainAsync(chain, token);
         restore.OnLost = OnLost;
         ArchiveHeader header = restore.Header;
         return await _s3.RunWithLatestMapAsync(RunAsync, token);
@@ -101,6 +106,15 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
 
             return [.. notes.Select(PrintableText.Sanitize)];
         }
+    }
+
+    /// <summary>Whether this cluster has created a chain's newest backup. Otherwise another may still use the chain.</summary>
+    private async Task<bool> IsOwnChainAsync(BackupChain chain, CancellationToken token)
+    {
+        OsdMap map = await monitors.GetMapAsync(token);
+        BackupInfo[] backups = await chain.ListAsync(token);
+        BackupInfo? newest = backups.LastOrDefault(static backup => backup.Record is not null);
+        return newest?.Cluster == map.Fsid;
     }
 
     /// <summary>Stores the keys that the gateways lack. It never replaces one.</summary>

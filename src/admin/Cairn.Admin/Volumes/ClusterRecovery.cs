@@ -250,7 +250,7 @@ public sealed class ClusterRecovery : IDisposable
             throw new AdminException(ErrorCode.NotFound, $"its owner '{owner}' has not been restored");
         }
 
-        BucketRestorer restorer = new(_monitors) { GrantsDataPool = true };
+        BucketRestorer restorer = new(_monitors) { GrantsDataPool = true, ReplacesCluster = !_options.IsDrill };
         IReadOnlyList<string> notes = await restorer.RestoreAsync(
             _repository,
             step.Backup,

@@ -18,7 +18,7 @@ public static class BucketPath
 
     internal static string Format(BucketRecord bucket) => Prefix + bucket.Name;
 
-    /// <summary>Returns the ID of a bucket's chain. A restore under the same name preserves it.</summary>
+    /// <summary>Returns the ID of a bucket's chain. A recovery preserves it, and so does a restore in place.</summary>
     internal static string GetChainId(BucketRecord bucket)
     {
         byte[] digest = SHA256.HashData(Encoding.UTF8.GetBytes($"{Format(bucket)} {bucket.CreatedMs}"));

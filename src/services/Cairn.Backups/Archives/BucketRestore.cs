@@ -25,11 +25,13 @@ internal sealed class BucketRestore
     private const int BatchPages = 64;
 
     private readonly string _id;
+    private readonly long _backupMs;
     private readonly ArchiveReader _reader;
 
-    private BucketRestore(string id, ArchiveReader reader, ArchiveHeader header)
+    private BucketRestore(BackupInfo backup, ArchiveReader reader, ArchiveHeader header)
     {
-        _id = id;
+        _id = backup.Id;
+        _backupMs = backup.Record!.CreatedUnixMs;
         _reader = reader;
         Header = header;
     }
@@ -38,6 +40,12 @@ internal sealed class BucketRestore
 
     /// <summary>Receives a description of each loss, possibly concurrently. If it is null, damage is an error.</summary>
     public Action<string>? OnLost { get; set; }
+
+    /// <summary>
+    /// Whether the bucket gets the original's creation time. Under the same name, it then continues the original's backups
+    /// and copies, so the original must not be in use in another cluster.
+    /// </summary>
+    public bool KeepsIdentity { get; set; }
 
     /// <summary>Returns the ID of the backup whose restore into a bucket is unfinished, or null.</summary>
     public static string? FindUnfinished(BucketRecord bucket) => bucket.Documents.GetValueOrDefault(MarkerDocument);
@@ -63,7 +71,7 @@ internal sealed class BucketRestore
             );
         }
 
-        return new BucketRestore(backup.Id, reader, header);
+        return new BucketRestore(backup, reader, header);
     }
 
     /// <summary>Returns the bucket that an earlier run has left, or null. It throws if any other has the name.</summary>
@@ -177,8 +185,8 @@ internal sealed class BucketRestore
         BucketRecord bucket = await FindDestinationAsync(store, name, token)
             ?? await store.CreateAsync(template, ignoresLimit: true, token);
 
-        // Only the import below sets the original time, so until then the owner may have written to the bucket.
-        if (bucket.CreatedMs != Header.Bucket.Settings.CreatedMs)
+        // The origin is recorded only once the bucket is suspended and empty. Until then the owner may have written to it.
+        if (bucket.Restored is null)
         {
             bucket = await store.Catalog.UpdateBucketAsync(bucket, Suspend, token);
 
@@ -191,10 +199,13 @@ internal sealed class BucketRestore
                         + $"'cairn s3 approve {name} --yes-i-really-mean-it'"
                 );
             }
+
+            await store.Catalog.UpdateBucketAsync(bucket, RecordOrigin, token);
         }
 
         BucketDescription description = new(Header.Bucket) { IsSuspended = true };
         description.Settings.Name = name;
+        description.Settings.CreatedMs = KeepsIdentity ? Header.Bucket.Settings.CreatedMs : store.NowMs;
         description.Settings.Documents[MarkerDocument] = _id;
         return await store.Transfer.ImportBucketAsync(description, current => RequireUnfinished(name, current), token);
 
@@ -202,6 +213,12 @@ internal sealed class BucketRestore
         {
             RequireUnfinished(name, current);
             current.LockoutId = ~store.Catalog.LockoutId;
+        }
+
+        void RecordOrigin(BucketRecord current)
+        {
+            RequireUnfinished(name, current);
+            current.Restored = new RestoreOrigin { Backup = _id, BackupMs = _backupMs, RestoredMs = store.NowMs };
         }
     }
 

@@ -184,10 +184,12 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         }
 
         Lookup? lookup = _lookups.GetValueOrDefault(chain.Key);
-        if (lookup is null || catalog.Time.GetElapsedTime(lookup.Timestamp) >= LookupLifetime)
+        if (lookup is null || IsOutdated(lookup, chain))
         {
             lookup = await LookUpAsync(chain, token);
         }
+
+        description.LookedUpAfter[id] = lookup.NewestBackup;
 
         // A volume that another cluster has backed up may only not have been recovered yet.
         if (lookup.IsRemoved && chain.Record.Cluster == $"{catalog.Client.Map.Fsid}")
@@ -200,9 +202,13 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         }
     }
 
+    private bool IsOutdated(Lookup lookup, ChainEntry chain) =>
+        lookup.NewestBackup != chain.Record.CheckedBackup
+        || catalog.Time.GetElapsedTime(lookup.Timestamp) >= LookupLifetime;
+
     private async Task<Lookup> LookUpAsync(ChainEntry chain, CancellationToken token)
     {
-        Lookup lookup = new(catalog.Time.GetTimestamp());
+        Lookup lookup = new(catalog.Time.GetTimestamp(), chain.Record.CheckedBackup);
         ChainRecord record = chain.Record;
         if (BucketPath.IsBucket(record.Volume))
         {
@@ -255,7 +261,8 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
     }
 
     /// <summary>What the monitors have said about the volume of a chain.</summary>
-    private sealed record Lookup(long Timestamp, string Path = "", bool IsRemoved = false);
+    /// <param name="NewestBackup">The name of the newest backup that is known to precede the answer.</param>
+    private sealed record Lookup(long Timestamp, string NewestBackup, string Path = "", bool IsRemoved = false);
 }
 
 /// <summary>What the policies select at present.</summary>

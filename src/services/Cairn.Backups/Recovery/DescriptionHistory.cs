@@ -6,7 +6,17 @@ using Cairn.Backups.Stores;
 namespace Cairn.Backups.Recovery;
 
 /// <summary>A description, with its cluster and the time when it was written.</summary>
-internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written);
+internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written)
+{
+    /// <summary>Returns whether what it says about a backup's volume or bucket was found out after that backup.</summary>
+    public bool IsNewerThan(BackupInfo backup)
+    {
+        bool isFromEarlierLookup =
+            Content.LookedUpAfter.TryGetValue(backup.Chain, out string? newest)
+            && string.CompareOrdinal(backup.Name, newest) > 0;
+        return Written > backup.Created && !isFromEarlierLookup;
+    }
+}
 
 /// <summary>The descriptions of one cluster in a target. Each is written once, under a name that sorts last.</summary>
 internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjectCodec codec, Guid cluster)

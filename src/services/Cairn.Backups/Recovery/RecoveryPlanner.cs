@@ -47,6 +47,13 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     private static RecoveryKind GetKind(string path) =>
         BucketPath.IsBucket(path) ? RecoveryKind.Bucket : RecoveryKind.Volume;
 
+    private static bool Precedes(VolumeSnapshot snapshot, BackupInfo backup)
+    {
+        // The times of snapshots are in whole seconds.
+        bool isFromSameSecond = snapshot.Created == backup.Created;
+        return isFromSameSecond ? snapshot.OriginalId < backup.Record!.SnapshotId : snapshot.Created < backup.Created;
+    }
+
     private static RecoveryStep Skip(RecoveryStep step, string reason) =>
         step with
         {
@@ -108,7 +115,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         // The description has the later name if the volume was renamed after its backup.
-        bool isDescriptionNewer = source.Description?.Written > backup.Created;
+        bool isDescriptionNewer = source.Description?.IsNewerThan(backup) == true;
         string name = isDescriptionNewer ? _description.Names.GetValueOrDefault(chain, backup.Volume) : backup.Volume;
         RecoveryStep step = new(GetKind(name), name, RecoveryState.Planned) { Backup = backup };
 
@@ -145,6 +152,11 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return step with { State = RecoveryState.Exists };
         }
 
+        if (source.EmptiedChains.Contains(chain))
+        {
+            return Skip(step, "all of its backups have been removed; if an intruder did that, see 'cairn backup rewind'");
+        }
+
         if (all.Length == 0)
         {
             return Fail(step, $"the target shows none of its backups; check that backups/{chain} is complete");
@@ -152,7 +164,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
         if (all.All(backup => backup.Created > options.At))
         {
-            return Skip(step, "its first backup is later");
+            // The description is from that time, and names only the chains that had a backup then.
+            return _description.Names.ContainsKey(chain)
+                ? Fail(step, "its backups from that time have expired or been removed; see 'cairn backup ls'")
+                : Skip(step, "its oldest backup is later");
         }
 
         if (all.All(static backup => backup.IsUnfinished))
@@ -239,31 +254,70 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     /// <summary>Judges a volume that has the identity of the step's. Its snapshots may show where it came from.</summary>
     private RecoveryStep CompareWithOriginal(RecoveryStep step, VolumeInfo volume)
     {
-        string place = $"{volume}" == step.Name ? "" : $"it is now {volume}";
-        RecoveryStep exists = step with { State = RecoveryState.Exists, Note = place };
+        VolumeSnapshot[] snapshots = [.. cluster.Snapshots[volume.Id]];
+        BackupInfo[] others = source.Points.GetBackups(step.Backup!.Chain);
+        Provenance provenance = new(
+            Backups: [.. others.Where(other => snapshots.Any(other.IsOf))],
+            IsOlder: snapshots.Length > 0 && snapshots.All(snapshot => Precedes(snapshot, step.Backup))
+        );
 
-        IEnumerable<VolumeSnapshot> snapshots = cluster.Snapshots[volume.Id];
-        if (options.At is null || snapshots.Any(step.Backup!.IsOf))
+        string remedy = $"remove it with 'cairn volume rm {volume} --retention 0s'";
+        RecoveryStep judged = JudgeOriginal(step, $"{volume}", provenance, remedy);
+        bool isRenamed = $"{volume}" != step.Name;
+        return isRenamed && judged.Note == "" ? judged with { Note = $"it is now {volume}" } : judged;
+    }
+
+    /// <summary>Judges a bucket that has the identity of the step's.</summary>
+    private RecoveryStep CompareWithOriginal(RecoveryStep step, BucketRecord bucket)
+    {
+        RestoreOrigin? origin = bucket.Restored;
+        BackupInfo[] others = source.Points.GetBackups(step.Backup!.Chain);
+        Provenance provenance = new(
+            Backups: [.. others.Where(other => other.Id == origin?.Backup)],
+            IsOlder: origin?.BackupMs < step.Backup.Record!.CreatedUnixMs
+        );
+        return JudgeOriginal(step, step.Name, provenance, remedy: "remove it");
+    }
+
+    /// <summary>
+    /// Judges a volume or a bucket that the cluster has under the identity of the step's. It counts as recovered without a
+    /// note only if there is evidence that it has all data of the backup.
+    /// </summary>
+    private RecoveryStep JudgeOriginal(RecoveryStep step, string name, Provenance provenance, string remedy)
+    {
+        BackupInfo backup = step.Backup!;
+        RecoveryStep exists = step with { State = RecoveryState.Exists, Note = "" };
+
+        // The backups of release 0.1 do not name their cluster.
+        bool isOwnBackup = backup.Cluster is null || backup.Cluster == source.Destination;
+        if (provenance.Backups.Contains(backup) || (isOwnBackup && options.At is null))
         {
             return exists;
         }
 
-        // The volume has been recovered from another time, or the user has asked for precisely this one.
-        IEnumerable<BackupInfo> others = source.Points.GetBackups(step.Backup.Chain);
-        bool isFromOtherTime = others.Any(other => other.Cluster != source.Destination && snapshots.Any(other.IsOf));
-        if (isFromOtherTime || options.Only.Contains(step.Name))
+        BackupInfo? recovered = provenance.Backups.LastOrDefault(other => other.Cluster != source.Destination);
+        if (options.At is null && recovered is not null)
+        {
+            // The user has chosen that time, for example because the newest backup is damaged.
+            return exists with { Note = $"{name} is left as it was recovered from backup {recovered.Id}" };
+        }
+
+        if (options.At is null && provenance.IsOlder)
+        {
+            return Fail(step, $"{name} was recovered from an older backup; {remedy}, or back it up to keep it");
+        }
+
+        // It has been recovered from another time, or the user has asked for precisely this one.
+        if (options.At is not null && (recovered is not null || options.Only.Contains(step.Name)))
         {
             return Fail(
                 step,
-                $"{volume} exists, but not from this backup; remove it with 'cairn volume rm {volume} --retention 0s', "
+                $"{name} exists, but not from this backup; {remedy}, "
                     + "or restore this backup next to it with 'cairn backup restore'"
             );
         }
 
-        return exists with
-        {
-            Note = $"{volume} is left as it is, and may differ from this backup",
-        };
+        return exists with { Note = $"{name} is left as it is, and may differ from this backup" };
     }
 
     private RecoveryStep CompareWithBuckets(RecoveryStep step)
@@ -284,8 +338,13 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
         if (BucketPath.GetChainId(namesake) == step.Backup!.Chain)
         {
-            string note = options.At is null ? "" : "it is left as it is, and may differ from this backup";
-            return step with { State = RecoveryState.Exists, Note = note };
+            return CompareWithOriginal(step, namesake);
+        }
+
+        // The buckets of a drill do not get their original identities.
+        if (options.IsDrill && namesake.Restored?.Backup == step.Backup.Id)
+        {
+            return step with { State = RecoveryState.Exists };
         }
 
         return Fail(step, "another bucket has this name; remove it, or use 'cairn backup restore' with another name");
@@ -308,6 +367,12 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
                 State = RecoveryState.Planned,
                 Note = "run 'cairn s3 setup' on the hosts of the gateways",
             };
+        }
+
+        // The keys that a drill restored would stay valid after the original cluster has revoked them.
+        if (options.IsDrill)
+        {
+            return [setup];
         }
 
         IEnumerable<UserDescription> users = _description.S3?.Users.Where(static user => user.Settings is not null)
@@ -488,4 +553,9 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         bool isRestored = data.Any(step => step.Name == path && step.State != RecoveryState.Skipped);
         return isBucket || isPool || isRestored || _volumesByPath.Contains(path);
     }
+
+    /// <summary>What shows which state a volume or a bucket in the cluster has reached.</summary>
+    /// <param name="Backups">The backups in this target whose content it has had.</param>
+    /// <param name="IsOlder">Whether all of its known states precede the backup that is to be restored.</param>
+    private sealed record Provenance(BackupInfo[] Backups, bool IsOlder);
 }

@@ -14,6 +14,9 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     /// <summary>The ID of the cluster that is being recovered into.</summary>
     public Guid Destination { get; private init; }
 
+    /// <summary>The chains in the description of which the target shows that all backups have been removed.</summary>
+    public IReadOnlySet<string> EmptiedChains { get; init; } = new HashSet<string>();
+
     /// <summary>Whether the description is that of another cluster than the destination.</summary>
     public bool IsOfOtherCluster => Description is not null && Description.Cluster != Destination;
 
@@ -67,14 +70,18 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             NotifyOfOmissions(earlier, chosen!.Content, notify);
         }
 
-        return new RecoverySource(url, points, chosen) { AllDescriptions = descriptions, Destination = destination };
+        IEnumerable<string> unlisted = chosen?.Content.Names.Keys.Except(chains.Keys) ?? [];
+        return new RecoverySource(url, points, chosen)
+        {
+            AllDescriptions = descriptions,
+            Destination = destination,
+            EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
+        };
     }
 
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>
     public bool IsRemoved(BackupInfo backup) =>
-        AllDescriptions.Any(found =>
-            found.Written > backup.Created && found.Content.RemovedChains.Contains(backup.Chain)
-        );
+        AllDescriptions.Any(found => found.IsNewerThan(backup) && found.Content.RemovedChains.Contains(backup.Chain));
 
     /// <summary>Returns the IDs of a cluster and of those that have continued its chains, or whose chains it has.</summary>
     /// <param name="wanted">One of those IDs. If it is null, all clusters in the target must be related.</param>
@@ -105,6 +112,26 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             ErrorCode.InvalidArgument,
             $"the target has {problem}; choose one with --cluster: {choices}"
         );
+    }
+
+    /// <summary>Selects the chains whose inventory and tombstones account for every backup that they have had.</summary>
+    private static async Task<HashSet<string>> SelectEmptiedAsync(
+        BackupRepository repository,
+        IEnumerable<string> chains,
+        CancellationToken token
+    )
+    {
+        HashSet<string> emptied = [];
+        foreach (string chain in chains.Where(BackupChain.IsChainId))
+        {
+            ChainState state = await repository.GetChain(chain).ReadStateAsync(token);
+            if (state.Inventory.Covered.Count > 0 && state.GetBackups().Length == 0)
+            {
+                emptied.Add(chain);
+            }
+        }
+
+        return emptied;
     }
 
     /// <summary>The later cluster may have removed these things on purpose, or may never have recovered them.</summary>

@@ -48,6 +48,9 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
             }
 
             UserRecord user = existing ?? new UserRecord(settings) { Id = options.NewId(), Buckets = 0 };
+
+            // The keys of a suspended user must not start to work because an earlier import has created that user.
+            user.IsSuspended |= settings.IsSuspended;
             user.AccessKeys.Clear();
             foreach (Pair key in description.Keys)
             {

@@ -1,0 +1,118 @@
+using Cairn.Backups.Recovery;
+
+namespace Cairn.Backups.Tests;
+
+/// <summary>Plans the recovery of one volume into an empty cluster, from a target with a description.</summary>
+public sealed class RecoveryPlannerTests : IDisposable
+{
+    private const string ChainId = "0123456789abcdef";
+
+    private static readonly Guid LostCluster = Guid.NewGuid();
+
+    private readonly BackupRepository _repository = new(new UnreliableStore(), new BackupObjectCodec(null));
+
+    public void Dispose() => _repository.Dispose();
+
+    [Theory]
+    [InlineData(1, "vms/db")]
+    [InlineData(2, "vms/described")]
+    public async Task A_name_in_the_description_applies_only_if_it_was_looked_up_after_the_backup(
+        int lookedUpAfter,
+        string expected
+    )
+    {
+        await CreateAsync(ChainId, day: 1);
+        await CreateAsync(ChainId, day: 2);
+        ClusterDescription description = new();
+        description.Names[ChainId] = "vms/described";
+        description.LookedUpAfter[ChainId] = GetName(lookedUpAfter);
+        await DescribeAsync(description, day: 3);
+
+        RecoveryStep step = await PlanAsync(new RecoveryOptions());
+
+        Assert.Equal(expected, step.Name);
+    }
+
+    [Theory]
+    [InlineData(1, RecoveryState.Planned)]
+    [InlineData(2, RecoveryState.Skipped)]
+    public async Task A_removal_in_the_description_applies_only_if_it_was_looked_up_after_the_backup(
+        int lookedUpAfter,
+        RecoveryState expected
+    )
+    {
+        await CreateAsync(ChainId, day: 1);
+        await CreateAsync(ChainId, day: 2);
+        ClusterDescription description = new() { RemovedChains = { ChainId } };
+        description.LookedUpAfter[ChainId] = GetName(lookedUpAfter);
+        await DescribeAsync(description, day: 3);
+
+        RecoveryStep step = await PlanAsync(new RecoveryOptions());
+
+        Assert.Equal(expected, step.State);
+    }
+
+    [Theory]
+    [InlineData(1, RecoveryState.Skipped)]
+    [InlineData(3, RecoveryState.Failed)]
+    public async Task A_volume_without_a_backup_from_the_chosen_time_fails_if_it_had_one_then(
+        int day,
+        RecoveryState expected
+    )
+    {
+        await CreateAsync(ChainId, day: 5);
+        await DescribeAsync(new ClusterDescription { Names = { [ChainId] = "vms/db" } }, day: 2);
+
+        RecoveryStep step = await PlanAsync(new RecoveryOptions { At = GetTime(day) });
+
+        Assert.Equal(expected, step.State);
+    }
+
+    [Fact]
+    public async Task A_volume_whose_backups_have_all_been_removed_is_skipped()
+    {
+        await CreateAsync(ChainId, day: 1);
+        await CreateAsync("fedcba9876543210", day: 1);
+        await DescribeAsync(new ClusterDescription { Names = { [ChainId] = "vms/emptied" } }, day: 2);
+        await _repository.RemoveAsync([$"{ChainId}-{GetName(1)}"]);
+
+        RecoveryStep step = await PlanAsync(new RecoveryOptions { Only = ["vms/emptied"] });
+
+        Assert.Equal(RecoveryState.Skipped, step.State);
+    }
+
+    private static string GetName(int day) => $"{day:d8}-abcdef01";
+
+    private static DateTimeOffset GetTime(int day) => DateTimeOffset.UnixEpoch.AddDays(day);
+
+    private async Task CreateAsync(string chainId, int day)
+    {
+        StartRecord start = new()
+        {
+            Cluster = $"{LostCluster}",
+            Pool = "vms",
+            Volume = "db",
+            CreatedUnixMs = GetTime(day).ToUnixTimeMilliseconds(),
+        };
+        BackupChain chain = _repository.GetChain(chainId);
+        await chain.StartAsync(GetName(day), start, default);
+        await chain.WriteManifestAsync(GetName(day), [], default);
+        await chain.FinishAsync(GetName(day), default);
+    }
+
+    private Task DescribeAsync(ClusterDescription description, int day) =>
+        _repository.GetDescriptions(LostCluster).AddIfChangedAsync(description, GetTime(day), default);
+
+    private async Task<RecoveryStep> PlanAsync(RecoveryOptions options)
+    {
+        Guid destination = Guid.NewGuid();
+        var source = await RecoverySource.ReadAsync(_repository, "/target", options, destination, _ => { }, default);
+        ClusterContents empty = new(new HashSet<string>(), Volumes: [], Targets: [], new HashSet<string>())
+        {
+            Snapshots = Array.Empty<VolumeSnapshot>().ToLookup(static snapshot => snapshot.Volume.Id),
+        };
+
+        IReadOnlyList<RecoveryStep> steps = new RecoveryPlanner(source, empty, options).Plan();
+        return Assert.Single(steps, static step => step.Kind == RecoveryKind.Volume);
+    }
+}
