@@ -236,6 +236,57 @@ public sealed class StandbyTests
             }
         });
 
+    [Theory]
+    [InlineData("v")]
+    [InlineData("v w")]
+    [InlineData("w")]
+    public void A_volume_that_was_sent_without_its_former_group_is_not_rolled_back_to_it(string promoted) =>
+        Simulate(async world =>
+        {
+            Clusters clusters = await Clusters.CreateAsync(world);
+            await world.CreateFilledAsync(1, 1, "w");
+            await clusters.SendGroupAsync("daily=7");
+            await world.FillAsync(2);
+            await clusters.SendAsync("v", "daily=7");
+
+            await FailsAsync(
+                ErrorCode.ConfirmationRequired,
+                clusters.PromoteAsync(promoted.Split(' ')),
+                "remote/v has been backed up without this group"
+            );
+
+            await clusters.Second.Mirrors.PromoteAsync("v", force: true);
+            AssertBytes(Bytes(2, ObjectSize), await ReadAsync(clusters.Second, "v"));
+        });
+
+    [Theory]
+    [InlineData("10s=9", 2, 10)]
+    [InlineData("10s=1", 3, 40)] // The rule leaves only one of the later snapshots.
+    public void A_promotion_does_not_undo_several_rounds_that_one_member_has_missed(
+        string rule,
+        int rounds,
+        int seconds
+    ) =>
+        Simulate(async world =>
+        {
+            Clusters clusters = await Clusters.CreateAsync(world);
+            await world.CreateFilledAsync(1, 1, "w");
+            await clusters.SendGroupAsync(rule);
+            await world.FillAsync(2);
+            await using (await clusters.Second.OpenAsync("w", readOnly: true))
+            {
+                for (int round = 0; round < rounds; round++)
+                {
+                    await world.DelayAsync(seconds);
+                    await FailsAsync(ErrorCode.VolumeInUse, clusters.SendGroupAsync(rule));
+                }
+            }
+
+            await FailsAsync(ErrorCode.ConfirmationRequired, clusters.PromoteAsync("v", "w"), "--ignore-group");
+
+            AssertBytes(Bytes(2, ObjectSize), await ReadAsync(clusters.Second, "v"));
+        });
+
     [Fact]
     public void A_promotion_that_must_roll_back_in_a_full_pool_is_refused_and_changes_nothing() =>
         Simulate(async world =>
@@ -284,6 +335,16 @@ public sealed class StandbyTests
 
         public Task<MirrorResult> SendAsync(string volume, params string[] rules) =>
             First.Mirrors.SynchronizeAsync(volume, WithMirrorKey, "dr", new() { Retention = Rules(rules) });
+
+        /// <summary>Sends the volumes "v" and "w" as a group.</summary>
+        public Task<IReadOnlyList<MirrorResult>> SendGroupAsync(string rule)
+        {
+            MirrorOptions options = new() { Retention = Rules(rule) };
+            return VolumeMirrors.SynchronizeGroupAsync([(First, "v"), (First, "w")], WithMirrorKey, "dr", options);
+        }
+
+        public Task<IReadOnlyList<MirrorPromotion>> PromoteAsync(params string[] volumes) =>
+            VolumeMirrors.PromoteGroupAsync([.. volumes.Select(name => (Second, (VolumeReference)name))], force: true);
 
         /// <summary>Returns the names of the snapshots of a standby, oldest first.</summary>
         public async Task<string[]> ListAsync(string volume) =>

@@ -152,7 +152,8 @@ public sealed class VolumeMirrors
     /// <returns>The result for each distinct volume, in their order.</returns>
     /// <exception cref="VolumeException">
     /// A copy cannot be promoted, or the members of a group would have the content of different instants, for example
-    /// because one that is ahead is not among the volumes. Nothing was changed.
+    /// because one that is ahead is not among the volumes. Or the rollback would undo more than one interrupted round,
+    /// or a backup that was made without the group. Nothing was changed.
     /// </exception>
     public static async Task<IReadOnlyList<MirrorPromotion>> PromoteGroupAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,

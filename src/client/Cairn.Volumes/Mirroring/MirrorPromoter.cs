@@ -9,6 +9,9 @@ namespace Cairn.Volumes.Mirroring;
 /// </remarks>
 internal sealed class MirrorPromoter(bool force, CancellationToken token)
 {
+    /// <summary>How much longer than two periods the time between two rounds can be, as for a stale standby.</summary>
+    private const long RoundGraceMs = 60_000;
+
     /// <summary>Promotes one copy with its newest content, whatever its group has.</summary>
     public async Task PromoteAloneAsync(MirrorCopy copy)
     {
@@ -105,7 +108,61 @@ internal sealed class MirrorPromoter(bool force, CancellationToken token)
             throw CreateGroupError(standby, $"its members ({FormatPaths(members)}) have no snapshot in common");
         }
 
+        foreach (MirrorCopy member in members.Where(static member => member.Role != VolumeMirrorRole.Primary))
+        {
+            string? reason = FindReasonAgainstRollback(member, group, common);
+            if (reason is not null)
+            {
+                throw CreateGroupError(
+                    standby,
+                    $"the newest snapshot of all members ({FormatPaths(members)}) is {common}, but {reason}"
+                );
+            }
+        }
+
         return new GroupInstant(members, common);
+    }
+
+    /// <summary>
+    /// Returns why a member must not be rolled back to a snapshot of a group, or null if that would undo at most one
+    /// interrupted round of that group.
+    /// </summary>
+    private static string? FindReasonAgainstRollback(MirrorCopy member, IReadOnlyList<string> group, string snapshot)
+    {
+        SnapshotDescription[] fromSnapshot = [.. member.Snapshots.SkipWhile(s => s.Name != snapshot)];
+        int laterCount = fromSnapshot.Length - 1;
+        if (laterCount == 0)
+        {
+            return null;
+        }
+
+        // The other members still record the group after their sources have been removed, or have left the policy.
+        SnapshotDescription newest = fromSnapshot[^1];
+        if (!member.State.Group.ToHashSet().SetEquals(group))
+        {
+            return $"{member.Info} has been backed up without this group, and has {newest.Name}";
+        }
+
+        // The snapshots in between may have expired, so the time counts as well as their number.
+        long aheadMs = newest.CreatedUnixMs - fromSnapshot[0].CreatedUnixMs;
+        if (laterCount > 1 || SpansSeveralRounds(member.State, aheadMs))
+        {
+            return $"that is more than one round behind {member.Info}, which has {newest.Name}";
+        }
+
+        return null;
+    }
+
+    private static bool SpansSeveralRounds(VolumeMirrorState state, long durationMs)
+    {
+        // Without rules, backups have no period, and none of their snapshots expires.
+        if (state.Retention.Count == 0)
+        {
+            return false;
+        }
+
+        long periodMs = state.GetRules().Min(static rule => rule.LongestPeriodMs);
+        return durationMs > (2 * periodMs) + RoundGraceMs;
     }
 
     private static string FormatPaths(MirrorCopy[] copies) => string.Join(' ', copies.Select(static copy => copy.Info));
