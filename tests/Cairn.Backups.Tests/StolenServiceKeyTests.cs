@@ -205,6 +205,40 @@ public sealed class StolenServiceKeyTests : IAsyncLifetime
         await Cluster.CairnAsync("secret", "check");
     }
 
+    [Fact]
+    public async Task Only_an_administrator_can_store_a_secret_for_the_S3_gateway()
+    {
+        await Cluster.CairnAsync("encryption", "recovery-key", "create", $"{Cluster.DataDirectory}/recovery.key");
+        await Cluster.CairnAsync("auth", "add", ClientCaps.S3Gateway, "mon", "allow rx");
+        await Cluster.CairnAsync("auth", "add", "client.writer", "mon", "allow rx", "osd", "allow rw pool=s3");
+        await Cluster.CairnAsync("auth", "issue", ClientCaps.S3Gateway);
+        await Cluster.CairnAsync("auth", "issue", "client.writer");
+        await using CairnClient admin = await Cluster.ConnectAsync();
+        await using CairnClient writer = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(Cluster.ConfPath, "client.writer")
+        );
+
+        await PutForGatewayAsync(admin, "restored");
+        await PutForGatewayAsync(writer, "forged-by-writer");
+        await PutForGatewayAsync(_thief, "forged-by-thief");
+
+        // The secrets of the others have become their own.
+        string ofGateway = await Cluster.CairnAsync("secret", "ls", "--id", "s3");
+        Assert.Contains("restored", ofGateway);
+        Assert.DoesNotContain("forged", ofGateway);
+
+        static async Task PutForGatewayAsync(CairnClient client, string name)
+        {
+            Secret secret = new()
+            {
+                Owner = ClientCaps.S3Gateway,
+                Name = name,
+                Value = ByteString.CopyFromUtf8("value"),
+            };
+            await client.SendCommandAsync(new Command { SecretPut = secret }.ToByteArray());
+        }
+    }
+
     /// <summary>Adds the thief's own target, and a policy that backs up the pool to it.</summary>
     private async Task<PolicyRecord> PlantAsync(BackupConfig config)
     {
