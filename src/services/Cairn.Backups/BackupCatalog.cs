@@ -7,6 +7,7 @@ using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
+using Cairn.Messaging;
 using Cairn.Messaging.Operations;
 using Cairn.Volumes.Catalog;
 
@@ -37,6 +38,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     private static readonly string ConfigObject = ServiceObject.BackupConfig.Name;
     private static readonly string LocksObject = ServiceObject.BackupLocks.Name;
     private static readonly TimeSpan LockLease = TimeSpan.FromSeconds(10);
+
+    /// <summary>A target that does not respond must not keep a policy from being added.</summary>
+    private static readonly TimeSpan PreviewTimeout = TimeSpan.FromSeconds(10);
 
     internal OperationChannel Operations => CatalogClient.For(client).Operations;
 
@@ -335,17 +339,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// </summary>
     public async Task ResetUnapprovedStateAsync(CancellationToken token = default)
     {
-        await ChangeAsync(RenewPolicyIds, token);
+        await ChangeAsync(static config => RenewIds(config.Policies.Values), token);
         await RemoveIfExistsAsync(LocksObject, token);
         await RemoveIfExistsAsync(BackupScheduler.StatusObject, token);
-
-        static void RenewPolicyIds(BackupConfig config)
-        {
-            foreach (PolicyRecord policy in config.Policies.Values)
-            {
-                policy.Id = $"{Guid.NewGuid():N}";
-            }
-        }
     }
 
     /// <summary>Withdraws the approvals of records that do not exist, so that nobody can put those back.</summary>
@@ -416,6 +412,45 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             RequireValidName("policy", policy.Name);
             SetPolicy(config, policy, record, replace);
         }
+    }
+
+    /// <summary>
+    /// Returns a warning if a policy would remove existing backups, which an earlier policy of its name has created, or
+    /// if that cannot be determined within 10 seconds. Otherwise it returns null. It changes nothing.
+    /// </summary>
+    /// <exception cref="BackupException">The policy is invalid, or its target does not exist or is not approved.</exception>
+    public async Task<string?> PreviewExpiryAsync(BackupPolicy policy, CancellationToken token = default)
+    {
+        PolicyRecord record = await CreatePolicyRecordAsync(policy, token);
+        TargetRecord target = await ReadTargetAsync(policy.Target, token);
+
+        // The rules of a standby can only grow.
+        if (IsCluster(target))
+        {
+            return null;
+        }
+
+        using TimeoutSource limit = new(PreviewTimeout, time, token);
+        int count;
+        try
+        {
+            count = await CountExpiringAsync(policy.Name, record, target, limit.Token);
+        }
+        catch (Exception e) when (e is IOException or OperationCanceledException && !token.IsCancellationRequested)
+        {
+            string reason = limit.IsCancellationRequested ? "it takes too long" : PrintableText.Sanitize(e.Message);
+            return $"target '{policy.Target}' cannot be read from here ({reason}); if it has backups of a policy named "
+                + $"'{policy.Name}', those that the new rules do not retain will be removed";
+        }
+
+        if (count == 0)
+        {
+            return null;
+        }
+
+        return $"the rules of policy '{policy.Name}' do not retain {count} existing backup(s) in target "
+            + $"'{policy.Target}', which will be removed with the next backups; "
+            + "to keep them, choose longer rules or another name for the policy";
     }
 
     public async Task<IReadOnlyList<BackupPolicy>> ListPoliciesAsync(CancellationToken token = default)
@@ -516,6 +551,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
         repository.ListBusyChainsAsync = listToken => ListLockedChainsAsync(name, listToken);
         repository.ListRestoresAsync = ListRestoresAsync;
+        repository.ReportRemovalAsync = (chain, reportToken) =>
+            ReportRemovalAsync(ChainKey.Of(name, target, chain), reportToken);
         return repository;
     }
 
@@ -585,20 +622,24 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     }
 
     /// <summary>Takes the locks of some chains in a target, or returns null if one of them is held.</summary>
-    internal Task<ChainLocks?> TryLockAsync(string target, IEnumerable<string> chains, CancellationToken token) =>
-        ChainLocks.TakeAsync(chains, chain => TryLockChainAsync(target, chain, token));
+    internal async Task<ChainLocks?> TryLockAsync(string target, IEnumerable<string> chains, CancellationToken token)
+    {
+        string scope = await ReadLockScopeAsync(target, token);
+        return await ChainLocks.TakeAsync(chains, chain => TryLockChainAsync(scope, chain, token));
+    }
 
     /// <summary>Takes the locks of an order.</summary>
     /// <param name="onWaiting">Receives the reason if that has to wait.</param>
     internal async Task<ChainLocks> LockAsync(BackupOrder order, Action<string> onWaiting, CancellationToken token)
     {
+        string scope = await ReadLockScopeAsync(order.Target, token);
         ChainLocks? locks = await ChainLocks.TakeAsync(order.Chains, LockChainAsync);
         Invariant.Require(locks is not null, "waiting for a lock must yield it");
         return locks;
 
         async Task<IObjectLock?> LockChainAsync(string chain)
         {
-            IObjectLock? held = await TryLockChainAsync(order.Target, chain, token);
+            IObjectLock? held = await TryLockChainAsync(scope, chain, token);
             if (held is not null)
             {
                 return held;
@@ -607,7 +648,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             onWaiting(
                 $"waiting for another backup of {order.GetName(chain)} to {order.Target}; see 'cairn operation ls'"
             );
-            return await pool.LockAsync(LocksObject, GetLock(order.Target, chain), token);
+            return await pool.LockAsync(LocksObject, GetLock(scope, chain), token);
         }
     }
 
@@ -744,11 +785,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             Hook = policy.Hook,
         };
 
-    /// <summary>Returns the options for the lock of a chain in a target. Its name is TARGET/CHAIN.</summary>
-    private static LockOptions GetLock(string target, string chain) =>
+    /// <summary>Returns the options for the lock of a chain in a target. Its name is SCOPE/CHAIN.</summary>
+    private static LockOptions GetLock(string scope, string chain) =>
         new()
         {
-            Name = $"{target}/{chain}",
+            Name = $"{scope}/{chain}",
             Description = Environment.MachineName,
             Lease = LockLease,
         };
@@ -884,6 +925,23 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
 
         config.Targets[name] = added;
+
+        // The status of a policy is stored under its ID, and is about the old location. The configuration file of a
+        // cluster can name another one although its path is the same.
+        bool mayHaveMoved = old is not null && (added.Id != old.Id || IsCluster(added));
+        if (mayHaveMoved)
+        {
+            RenewIds(config.Policies.Values.Where(policy => policy.Target == name));
+        }
+    }
+
+    /// <summary>Gives policies new IDs, which makes them start without a status. Their approvals stay valid.</summary>
+    private static void RenewIds(IEnumerable<PolicyRecord> policies)
+    {
+        foreach (PolicyRecord policy in policies)
+        {
+            policy.Id = $"{Guid.NewGuid():N}";
+        }
     }
 
     /// <summary>Returns a target's location with its secrets. The first use of a target of 0.1 seals them.</summary>
@@ -933,6 +991,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         if (old is not null)
         {
             await WithdrawUnlessSameAsync(BackupApprovals.GetDigest(name, old), digest, token);
+
+            // Even the same location can be empty now, for example because its disk has been replaced.
+            await Chains.RequestRechecksAsync(name, trial.Targets[name].Id, token);
         }
 
         return Describe(name, target);
@@ -1004,6 +1065,32 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
 
         return record;
+    }
+
+    /// <summary>Counts the backups of the volumes and buckets that a policy selects, and that its rules do not retain.</summary>
+    private async Task<int> CountExpiringAsync(
+        string name,
+        PolicyRecord policy,
+        TargetRecord target,
+        CancellationToken token
+    )
+    {
+        BackupScheduler scheduler = new(client, pool, keyring, time);
+        List<string[]> runs = await scheduler.ListChainsByRunAsync(name, policy, target, token);
+        ExpiryRules rules = new(name, new BackupSchedule(policy.Rules));
+        using BackupRepository repository = await OpenTargetAsync(policy.Target, target, token);
+
+        int count = 0;
+        foreach (string[] chains in runs)
+        {
+            BackupInfo[] expired = await ChainPruner.FindExpiredAsync([.. chains.Select(GetChain)], rules, token);
+            count += expired.Length;
+        }
+
+        return count;
+
+        // A backup that is being restored, or is the newest to have been read back, only expires later, so it counts.
+        PrunedChain GetChain(string id) => new(repository.GetChain(id), VerifiedBackup: "", HasUncollectedData: false);
     }
 
     /// <summary>Looks up the IDs for POOL or POOL/NAME, so that the policy follows them if they are renamed.</summary>
@@ -1088,6 +1175,27 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
     }
 
+    /// <summary>
+    /// Returns what the names of a target's locks start with. Targets with the same location share their chains, so
+    /// all of them use the first of their names.
+    /// </summary>
+    private async Task<string> ReadLockScopeAsync(string name, CancellationToken token)
+    {
+        BackupConfig config = await ReadAsync(token);
+        TargetRecord? target = config.Targets.GetValueOrDefault(name);
+
+        // A volume can be mirrored to only one target.
+        if (target is null || IsCluster(target))
+        {
+            return name;
+        }
+
+        IEnumerable<string> aliases = config
+            .Targets.Where(other => IsValidName(other.Key) && BackupLocation.AreSame(other.Value.Url, target.Url))
+            .Select(static other => other.Key);
+        return aliases.Min(StringComparer.Ordinal) ?? name;
+    }
+
     /// <summary>Returns the IDs of the chains for which a backup to a target holds the lock.</summary>
     private async Task<IEnumerable<string>> ListLockedChainsAsync(string target, CancellationToken token)
     {
@@ -1101,17 +1209,32 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             return [];
         }
 
+        string scope = await ReadLockScopeAsync(target, token);
         List<string> chains = [];
         foreach (LockInfo held in locks)
         {
             string[] parts = held.Name.Split('/');
-            if (parts[0] == target)
+            if (parts[0] == scope)
             {
                 chains.Add(parts[^1]);
             }
         }
 
         return chains;
+    }
+
+    /// <summary>Has the service bring the status of a chain up to date, from which backups were removed by hand.</summary>
+    private async Task ReportRemovalAsync(ChainKey key, CancellationToken token)
+    {
+        try
+        {
+            await Chains.RequestRecheckAsync(key, token);
+        }
+        catch (CairnException e) when (ErrorCodes.FromName(e.Code) == ErrorCode.PermissionDenied)
+        {
+            // A client that can only read this pool may still be able to write the target. Its removal has happened,
+            // and the chain's next check finds that, as it does for a removal without the cluster.
+        }
     }
 
     /// <summary>Cancels those of the operations that have no runner.</summary>
@@ -1130,17 +1253,17 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
     }
 
-    private async Task<IObjectLock?> TryLockChainAsync(string target, string chain, CancellationToken token)
+    private async Task<IObjectLock?> TryLockChainAsync(string scope, string chain, CancellationToken token)
     {
         try
         {
-            return await pool.TryLockAsync(LocksObject, GetLock(target, chain), token);
+            return await pool.TryLockAsync(LocksObject, GetLock(scope, chain), token);
         }
         catch (ObjectNotFoundException)
         {
             // This is the cluster's first backup, or the object has been lost.
             await pool.CreateAsync(LocksObject, exclusive: false, token);
-            return await pool.TryLockAsync(LocksObject, GetLock(target, chain), token);
+            return await pool.TryLockAsync(LocksObject, GetLock(scope, chain), token);
         }
     }
 

@@ -67,6 +67,9 @@ public sealed class BackupLocation(string url)
             Key = secrets.HasKey ? secrets.Key.ToByteArray() : null,
         };
 
+    /// <summary>Returns whether two values of <see cref="Url"/> differ at most in their spelling. It accepts any text.</summary>
+    internal static bool AreSame(string first, string second) => Normalize(first) == Normalize(second);
+
     /// <summary>Returns a record with everything but the secrets.</summary>
     internal TargetRecord ToRecord() =>
         new()
@@ -91,6 +94,17 @@ public sealed class BackupLocation(string url)
     {
         bool isDirectory = Url[0] == '/';
         return isDirectory ? new DirectoryBackupStore(Url) : new S3BackupStore(this, time);
+    }
+
+    /// <summary>Removes a final slash and a default port, and converts a host name to lowercase.</summary>
+    private static string Normalize(string url)
+    {
+        if (HasScheme(url) && Uri.TryCreate(url, UriKind.Absolute, out Uri? parsed))
+        {
+            return parsed.AbsoluteUri.TrimEnd('/');
+        }
+
+        return url.TrimEnd('/');
     }
 
     private static bool HasScheme(string url) => url.Contains("://", StringComparison.Ordinal);

@@ -46,6 +46,10 @@ public sealed class BackupRepository : IDisposable
     /// <summary>Returns the cluster's unfinished restores. Null if the target is used without a cluster.</summary>
     internal Func<CancellationToken, Task<List<OperationRecord>>>? ListRestoresAsync { get; set; }
 
+    /// <summary>Notifies the cluster that backups of a chain may have been removed. It receives the chain's ID.</summary>
+    internal Func<string, CancellationToken, Task> ReportRemovalAsync { get; set; } =
+        static (_, _) => Task.CompletedTask;
+
     /// <summary>Opens a target, and checks the key.</summary>
     /// <param name="create">
     /// Whether to prepare an existing directory or bucket that has never been used for backups.
@@ -219,6 +223,11 @@ public sealed class BackupRepository : IDisposable
             ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken))
         );
 
+        foreach (string chain in chains.Keys)
+        {
+            await ReportRemovalAsync(chain, cancellationToken);
+        }
+
         ThrowIfEitherFailed(ids, removalFailure, collectionFailure);
     }
 
@@ -253,6 +262,11 @@ public sealed class BackupRepository : IDisposable
         }
 
         await ForEachChainAsync(states, state => AdoptChainAsync(state, cancellationToken));
+        foreach (string chain in adoption.Chains)
+        {
+            await ReportRemovalAsync(chain, cancellationToken);
+        }
+
         return adoption;
     }
 

@@ -139,6 +139,20 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
+    /// <summary>Returns the IDs of the chains that each run of a policy would write. The policy need not be stored.</summary>
+    internal async Task<List<string[]>> ListChainsByRunAsync(
+        string name,
+        PolicyRecord record,
+        TargetRecord target,
+        CancellationToken token
+    )
+    {
+        ActivePolicy policy = new(name, record, new BackupSchedule(record.Rules), target);
+        List<Job> jobs = await ListJobsAsync(policy, records: [], poolListings: [], token);
+        var groups = SortWithoutDuplicates(jobs).Where(static job => job.CanRun).GroupBy(static job => job.GroupKey);
+        return [.. groups.Select(static group => group.Select(static job => job.ChainId).ToArray())];
+    }
+
     /// <summary>Returns the omap key of the status of a policy for a volume.</summary>
     internal static string GetStatusKey(PolicyRecord policy, VolumeInfo? volume) => $"{policy.Id}/{volume?.OriginalId}";
 
@@ -241,6 +255,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             TargetRecord? target = config.Targets.GetValueOrDefault(key.Target);
             return target is not null && target.Id == key.TargetId && !BackupCatalog.IsCluster(target);
         }
+    }
+
+    /// <summary>Records in a job that a check has not found its last backup in the target, if that is so.</summary>
+    private static Job AddMissingBackup(Job job, Dictionary<ChainKey, ChainEntry> chains)
+    {
+        ChainEntry? chain = job.Chain is null ? null : chains.GetValueOrDefault(job.Chain.Value);
+        if (chain is null || !CheckPolicy.IsMissing(chain, job.Status.Backup))
+        {
+            return job;
+        }
+
+        Job marked = job with { MissingBackup = job.Status.Backup };
+        return marked with { Status = marked.WithoutMissingBackup(job.Status) };
     }
 
     private static bool IsRemoval(CairnException failure) =>
@@ -584,6 +611,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
 
         Dictionary<ChainKey, ChainEntry> chains = ParseChains(records, config);
+        jobs = jobs.ConvertAll(job => AddMissingBackup(job, chains));
+
         IEnumerable<string> chainKeys = chains.Keys.SelectMany(static key => key.All);
         string[] obsoleteKeys = FindObsoleteKeys(records.Keys.Except(chainKeys), jobs);
         Dictionary<string, TargetRecord> repositories = config
@@ -1012,6 +1041,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         /// <summary>See <see cref="BackupStatus.Gap"/>.</summary>
         public string Gap { get; init; } = "";
 
+        /// <summary>The ID of its last backup if that is no longer in the target, and otherwise null.</summary>
+        public string? MissingBackup { get; init; }
+
         public long LastAttemptMs => Math.Max(Status.SuccessUnixMs, Status.FailureUnixMs);
 
         /// <summary>The ID of the chain, which names the lock even if the target is a cluster.</summary>
@@ -1051,7 +1083,11 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                 return Schedule.IsDue(neverSucceeded, nowMs);
             }
 
-            return Schedule.IsDue(status, nowMs);
+            return Schedule.IsDue(WithoutMissingBackup(status), nowMs);
         }
+
+        /// <summary>Returns a status whose last success does not count if its backup is no longer in the target.</summary>
+        public StatusRecord WithoutMissingBackup(StatusRecord status) =>
+            status.Backup == MissingBackup ? new StatusRecord(status) { SuccessUnixMs = 0, Backup = "" } : status;
     }
 }

@@ -28,7 +28,8 @@ internal static class ChainPruner
         );
     }
 
-    private static async Task<BackupInfo[]> FindExpiredAsync(
+    /// <summary>Returns the backups that <see cref="RunAsync"/> would remove. It changes nothing.</summary>
+    public static async Task<BackupInfo[]> FindExpiredAsync(
         IReadOnlyList<PrunedChain> chains,
         ExpiryRules rules,
         CancellationToken token

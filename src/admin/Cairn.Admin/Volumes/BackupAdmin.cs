@@ -320,6 +320,7 @@ public sealed class BackupAdmin
     /// <summary>
     /// Adds a policy, and gives the service the profile <c>volumes-backup</c> for the policy's pools. If they are
     /// mirrored, the service also gets the profile <c>volumes</c>. For buckets, it gets access to the pools of S3.
+    /// If the policy will remove existing backups, a notice says how many.
     /// </summary>
     public async Task AddPolicyAsync(
         BackupPolicy policy,
@@ -328,7 +329,14 @@ public sealed class BackupAdmin
     )
     {
         BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
+
+        // The backups are counted first, because the service can remove them as soon as the policy is stored.
+        string? expiry = await catalog.PreviewExpiryAsync(policy, cancellationToken);
         await catalog.AddPolicyAsync(policy, replace, GrantPoolsAsync, cancellationToken);
+        if (expiry is not null)
+        {
+            _monitors.Notify(expiry);
+        }
 
         async Task GrantPoolsAsync(IEnumerable<string> pools, bool isMirrored)
         {

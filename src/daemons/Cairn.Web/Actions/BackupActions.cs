@@ -100,7 +100,7 @@ internal static class BackupActions
         return await run.LeaveOrRunAsync(restore);
     }
 
-    private static Task<ActionPlan> PlanNewPolicyAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanNewPolicyAsync(PlanContext context)
     {
         BackupPolicy policy = new(
             Name: context["policy"],
@@ -109,10 +109,19 @@ internal static class BackupActions
             Sources: context.Arguments.GetList("from"),
             Labels: new Dictionary<string, string>()
         );
+        List<string> effects = ["The service cairn-backup carries it out, and gets read access to these pools."];
+
+        BackupCatalog catalog = await OpenCatalogAsync(context, context.Token);
+        string? expiry = await catalog.PreviewExpiryAsync(policy, context.Token);
+        if (expiry is not null)
+        {
+            effects.Add($"Warning: {expiry}.");
+        }
+
         return ActionPlan.WithResult(
             token => context.Admin.Backups.AddPolicyAsync(policy, replace: false, token),
             $"added policy {policy.Name}",
-            "The service cairn-backup carries it out, and gets read access to these pools."
+            effects
         );
     }
 

@@ -121,6 +121,36 @@ internal sealed class ChainRecordTable(PoolContext pool)
     /// <summary>Asks the service to read what is new in a chain, even if a check is already running.</summary>
     public Task RequestCheckAsync(ChainKey key, CancellationToken token) => RequestAsync(key.Request, token);
 
+    /// <summary>Requests a check of a chain that has had one, because its record may name removed backups.</summary>
+    public async Task RequestRecheckAsync(ChainKey key, CancellationToken token)
+    {
+        ChainEntry entry = await ReadAsync(key, token);
+        if (entry.Request != "")
+        {
+            await RequestCheckAsync(key, token);
+        }
+    }
+
+    /// <summary>Requests a check of each chain of a target that has had one.</summary>
+    public async Task RequestRechecksAsync(string target, string targetId, CancellationToken token)
+    {
+        List<string> omapKeys;
+        try
+        {
+            omapKeys = await pool.EnumerateOmapAsync(StatusObject, token).Select(static e => e.Key).ToListAsync(token);
+        }
+        catch (ObjectNotFoundException)
+        {
+            return;
+        }
+
+        IEnumerable<ChainKey> chains = omapKeys.Select(ChainKey.Parse).OfType<ChainKey>().Distinct();
+        foreach (ChainKey key in chains.Where(key => key.Target == target && key.TargetId == targetId))
+        {
+            await RequestCheckAsync(key, token);
+        }
+    }
+
     /// <summary>Asks the service to read all data of a chain, even if a check is already running.</summary>
     public Task RequestScrubAsync(ChainKey key, CancellationToken token) => RequestAsync(key.ScrubRequest, token);
 

@@ -47,6 +47,20 @@ internal static class CheckPolicy
         return isRequested || hasPeriodPassed;
     }
 
+    /// <summary>Returns whether a check has found that a completed backup is no longer in the target.</summary>
+    /// <param name="id">The ID of a backup whose run has requested a check, as each does before it is recorded.</param>
+    public static bool IsMissing(ChainEntry entry, string id)
+    {
+        // A listing from before the latest request may be older than the backup.
+        bool isListingCurrent = entry.Request != "" && entry.Request == entry.Record.ListedRequest;
+        if (!isListingCurrent || !BackupChain.IsBackupId(id))
+        {
+            return false;
+        }
+
+        return !entry.Record.ListedBackups.Contains(GetRandomPart(BackupChain.GetName(id)));
+    }
+
     /// <summary>Returns the record on whose results a check may rely. For a scrub, it is empty.</summary>
     /// <param name="backups">The backups to judge, oldest first.</param>
     public static ChainRecord GetBase(ChainRecord record, BackupInfo[] backups, bool isScrubDue)
@@ -55,7 +69,7 @@ internal static class CheckPolicy
         bool hasCheckedOrLater = backups.Any(backup => string.CompareOrdinal(backup.Name, record.CheckedBackup) >= 0);
         HashSet<uint> listed = [.. record.ListedBackups];
         IEnumerable<BackupInfo> seeminglyChecked = backups.Where(backup => WasChecked(record, backup.Name));
-        bool hasReusedNumber = seeminglyChecked.Any(backup => !listed.Contains(GetRandomPart(backup)));
+        bool hasReusedNumber = seeminglyChecked.Any(backup => !listed.Contains(GetRandomPart(backup.Name)));
         bool isUsable = hasCheckedOrLater && !hasReusedNumber && !isScrubDue;
         return isUsable ? record : new ChainRecord();
     }
@@ -100,7 +114,7 @@ internal static class CheckPolicy
         // The data of a backup whose records are damaged has not been read, so it does not count as checked.
         BackupInfo? lastRead = backups.LastOrDefault(backup => !HasDamagedRecords(record, backup.Name));
         record.CheckedBackup = lastRead?.Name ?? "";
-        record.ListedBackups.AddRange(backups.Select(GetRandomPart));
+        record.ListedBackups.AddRange(backups.Select(static backup => GetRandomPart(backup.Name)));
 
         BackupInfo? newest = backups.LastOrDefault(static backup => backup.Record is not null);
         record.Volume = newest?.Volume ?? "";
@@ -130,8 +144,8 @@ internal static class CheckPolicy
     public static string Shorten(string message) =>
         message.Length > MaxMessageLength ? message[..MaxMessageLength] : message;
 
-    private static uint GetRandomPart(BackupInfo backup) =>
-        Convert.ToUInt32(backup.Name[(BackupChain.SequenceDigits + 1)..], fromBase: 16);
+    private static uint GetRandomPart(string name) =>
+        Convert.ToUInt32(name[(BackupChain.SequenceDigits + 1)..], fromBase: 16);
 
     private static ChainRecord.Types.DamagedBackup Describe(BackupFindings failure) =>
         new()

@@ -110,6 +110,7 @@ internal sealed class CheckScheduler(BackupCatalog catalog, TimeProvider time)
         ChainRecord record = await ChainCheck.RunAsync(chain, entry.Record, isScrubDue, progress, token);
 
         record.ServedRequest = entry.Request;
+        record.ListedRequest = entry.Request;
         record.ServedScrubRequest = entry.ScrubRequest;
         record.ScrubbedUnixMs = isScrubDue ? NowMs : entry.Record.ScrubbedUnixMs;
         record.RepeatUnixMs = CheckPolicy.GetRepeatTimeMs(startedMs, NowMs);
