@@ -494,7 +494,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
-    /// <summary>Removes a backup and throws if its claim is gone, because its removal may then be under way.</summary>
+    /// <summary>Removes a backup and throws if its claim is missing, because its removal may then be under way.</summary>
     private async Task RequireClaimAsync(string name, CancellationToken token)
     {
         byte[]? claim = await store.ReadAsync(GetClaimPath(name), token);
