@@ -275,6 +275,116 @@ public sealed class BucketCopyTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal((1, 0), (result.Copied, result.Updated));
     }
 
+    [Fact]
+    public async Task Copies_that_a_restored_source_lacks_are_destroyed_only_after_a_confirmation()
+    {
+        await PutAsync("k", "old");
+        await CopyAsync(isImport: false);
+        await PutAsync("k", "newer");
+        await PutAsync("new", "newer");
+        await CopyAsync(isImport: false);
+
+        await PutAsync("k", "old");
+        await Client.DeleteObjectAsync(Name, "new");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Bucket source = await OpenBucketAsync(cluster, new());
+        await source.Store.Catalog.UpdateBucketAsync(
+            source.Record,
+            b => b.Restored = new() { RestoredMs = 1 },
+            default
+        );
+
+        Assert.Equal(2, (await CopyAsync(isImport: false)).Unconfirmed);
+        CliResult full = await RunAsync(isImport: false, "--full");
+        Assert.Contains($"cairn s3 bucket copy {GetUrl(Copy)} NEW_BUCKET", full.Output);
+        Assert.Equal(["k newer", "new newer"], await ReadCopyAsync());
+
+        Assert.True((await CopyAsync(isImport: false, "--yes-i-really-mean-it")).IsEqual);
+        Assert.Equal(["k old"], await ReadCopyAsync());
+    }
+
+    [Fact]
+    public async Task An_empty_source_empties_the_destination_only_after_a_confirmation()
+    {
+        await PutAsync("k", "data");
+        await CopyAsync(isImport: true);
+        await Client.DeleteObjectAsync(Name, "k");
+
+        Assert.Contains("is empty", Assert.Single((await CopyAsync(isImport: true)).Problems).Reason);
+        Assert.Equal(1, (await CopyAsync(isImport: true, "--yes-i-really-mean-it")).Removed);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Kept_copies_survive_an_overwrite_and_do_not_stay_current(bool isImport)
+    {
+        await PutAsync("k", "first");
+        await CopyAsync(isImport);
+        await PutAsync("k", "good");
+        await CopyAsync(isImport, "--keep-removed");
+        Assert.Equal(["k good", "k first"], await ReadCopyAsync());
+
+        await EnableObjectLockAsync();
+        string bad = (await PutAsync("k", "bad")).VersionId;
+        await CopyAsync(isImport, "--keep-removed");
+        await Client.DeleteObjectAsync(Name, "k", bad);
+
+        Assert.Equal(1, (await CopyAsync(isImport, "--keep-removed")).Copied);
+        Assert.Equal(0, (await CopyAsync(isImport, "--keep-removed", "--full")).Copied);
+        Assert.Equal(["k good", "k bad", "k good", "k first"], await ReadCopyAsync());
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task What_a_client_has_copied_within_the_destination_is_foreign(bool isImport)
+    {
+        await PutAsync("k", "data");
+        await CopyAsync(isImport);
+        await Client.CopyObjectAsync(Copy, "k", Copy, "saved/k");
+
+        BucketCopyResult result = await CopyAsync(isImport, "--full");
+
+        Assert.Equal((0, 1), (result.Removed, result.ForeignKeys));
+    }
+
+    [Fact]
+    public async Task Other_data_with_the_metadata_of_a_copy_is_reported()
+    {
+        await PutAsync("k", "good");
+        await CopyAsync(isImport: false);
+        GetObjectMetadataResponse head = await Client.GetObjectMetadataAsync(Copy, "k");
+        await Client.PutObjectAsync(
+            new()
+            {
+                BucketName = Copy,
+                Key = "k",
+                ContentBody = "evil",
+                Metadata = { ["cairn-origin"] = head.Metadata["cairn-origin"] },
+            }
+        );
+
+        Assert.Contains("differs", Assert.Single((await CopyAsync(isImport: false, "--full")).Problems).Reason);
+
+        await Client.DeleteObjectAsync(Copy, "k");
+        Assert.True((await CopyAsync(isImport: false)).IsEqual);
+    }
+
+    /// <summary>Returns the key and the text of each version in the destination, in the order of the listing.</summary>
+    private async Task<List<string>> ReadCopyAsync()
+    {
+        List<string> lines = [];
+        foreach (S3ObjectVersion version in (await Client.ListVersionsAsync(Copy)).Versions ?? [])
+        {
+            using GetObjectResponse read = await Client.GetObjectAsync(Copy, version.Key, version.VersionId);
+            using StreamReader reader = new(read.ResponseStream);
+            lines.Add($"{version.Key} {await reader.ReadToEndAsync()}");
+        }
+
+        return lines;
+    }
+
     private string GetUrl(string bucket) => $"{S3.Gateways[0].GetUrl(isHttps: false)}/{bucket}";
 
     private Task<CliResult> RunAsync(bool isImport, params string[] options)

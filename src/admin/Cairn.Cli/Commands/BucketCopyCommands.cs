@@ -15,7 +15,10 @@ internal static class BucketCopyCommands
                 "--owner USER",
                 "Create the Cairn bucket for this user if it does not exist."
             );
-            Parameter<bool> keep = Flag("--keep-removed", "Keep the copies of versions that the source no longer has.");
+            Parameter<bool> keep = Flag(
+                "--keep-removed",
+                "Keep the copies of versions that the source no longer has. Enables versioning in the destination."
+            );
             Parameter<bool> full = Flag(
                 "--full",
                 "Compare all keys of a Cairn bucket, not only those that have changed."
@@ -24,12 +27,16 @@ internal static class BucketCopyCommands
                 "--compare-content",
                 "Read all versions from both sides, and compare their data."
             );
-            return Combine([owner, keep, full, content], cli => new BucketCopyOptions
+            Parameter<bool> confirm = Confirm(
+                "Delete copies even if the source is empty, or has been restored since they were made."
+            );
+            return Combine([owner, keep, full, content, confirm], cli => new BucketCopyOptions
             {
                 Owner = owner.Get(cli),
                 KeepsRemoved = keep.Get(cli),
                 IsFull = full.Get(cli),
                 ComparesContent = content.Get(cli),
+                IsConfirmed = confirm.Get(cli),
             });
         }
     }
@@ -85,10 +92,26 @@ internal static class BucketCopyCommands
         cli.HasFailed = result.FailedKeys > 0;
 
         // The keys and the messages of another service must not control the terminal.
-        await cli.Show(result, shown => Format(shown).Select(PrintableText.Sanitize));
+        await cli.Show(result, shown =>
+            Format(shown).Concat(FormatHints(shown, isImport, destination)).Select(PrintableText.Sanitize)
+        );
     }
 
     private static bool IsUrl(string text) => text.Contains("://", StringComparison.Ordinal);
+
+    private static IEnumerable<string> FormatHints(BucketCopyResult result, bool isImport, string destination)
+    {
+        if (result.Unconfirmed == 0)
+        {
+            yield break;
+        }
+
+        yield return $"  {result.Unconfirmed} version(s) that the source lacks stay, because they may be the only copies";
+        yield return isImport
+            ? $"hint: check the URL of the source; the versions can still be read from the bucket '{destination}'"
+            : $"hint: to get them back, run 'cairn s3 bucket copy {destination} NEW_BUCKET --owner USER'";
+        yield return "hint: then pass --yes-i-really-mean-it once, which deletes them unless you also pass --keep-removed";
+    }
 
     private static IEnumerable<string> Format(BucketCopyResult result)
     {

@@ -53,6 +53,7 @@ internal sealed class BucketCopier
         ICopyBucket source,
         ICopyBucket destination,
         BucketCopyOptions options,
+        CopyRules rules,
         OperationRun run,
         TimeProvider time
     )
@@ -62,7 +63,7 @@ internal sealed class BucketCopier
         _options = options;
         _run = run;
         _time = time;
-        _keys = new KeyCopier(source, destination, options.KeepsRemoved, time, _ => run.ReportStep());
+        _keys = new KeyCopier(source, destination, rules, time, _ => run.ReportStep());
         _resumedAfter = run.Checkpoint.Cursor.ToStringUtf8();
         _notifiedAt = time.GetTimestamp();
     }
@@ -92,6 +93,7 @@ internal sealed class BucketCopier
             IsIncremental = IsIncremental,
             Keys = _found.Keys,
             Kept = _found.Kept,
+            Unconfirmed = _found.Unconfirmed,
             ForeignKeys = _found.ForeignKeys,
             ChangedKeys = _found.ChangedKeys,
             FailedKeys = _found.FailedKeys,
@@ -146,6 +148,7 @@ internal sealed class BucketCopier
         {
             Keys = _found.Keys + 1,
             Kept = _found.Kept + outcome.Kept,
+            Unconfirmed = _found.Unconfirmed + outcome.Unconfirmed,
             ForeignKeys = _found.ForeignKeys + (outcome.HasForeignVersions ? 1 : 0),
             ChangedKeys = _found.ChangedKeys + (outcome.HasDiffered && WasCopied(key) ? 1 : 0),
             FailedKeys = _found.FailedKeys + (outcome.Problem is null ? 0 : 1),

@@ -38,15 +38,19 @@ internal sealed class BucketCopy(
         LocalBucket destination = await LocalBucket.OpenDestinationAsync(
             store,
             bucket,
-            options.Owner,
+            options,
             settings,
             gatewaySecrets,
             token
         );
         return await RunOperationAsync($"{source.Url} to {bucket}", CopyAsync, token);
 
-        Task<BucketCopyResult> CopyAsync(OperationRun run, CancellationToken stopping) =>
-            new BucketCopier(source, destination, options, run, client.Time) { Notify = notify }.RunAsync(stopping);
+        async Task<BucketCopyResult> CopyAsync(OperationRun run, CancellationToken stopping)
+        {
+            CopyRules rules = await CreateRulesAsync(source, destination, options, stopping);
+            BucketCopier copier = new(source, destination, options, rules, run, client.Time) { Notify = notify };
+            return await copier.RunAsync(stopping);
+        }
     }
 
     public async Task<BucketCopyResult> ExportAsync(
@@ -58,7 +62,15 @@ internal sealed class BucketCopy(
     {
         using RemoteBucket destination = new(location, client.Time);
         LocalBucket source = await LocalBucket.OpenSourceAsync(store, bucket, gatewaySecrets, token);
-        await destination.PrepareDestinationAsync(source.Settings, token);
+
+        // Without versioning, an overwrite in the source would destroy the earlier copy.
+        CopySettings settings = options.KeepsRemoved
+            ? source.Settings with
+            {
+                Versioning = Versioning.Enabled,
+            }
+            : source.Settings;
+        await destination.PrepareDestinationAsync(settings, token);
         return await RunOperationAsync($"{bucket} to {destination.Url}", CopyAsync, token);
 
         async Task<BucketCopyResult> CopyAsync(OperationRun run, CancellationToken stopping)
@@ -66,7 +78,8 @@ internal sealed class BucketCopy(
             ChangeSet? changes = await TryBeginChangesAsync(source, destination, options, stopping);
             bool isIncremental = changes is { IsFull: false };
             BucketUsage usage = isIncremental ? default : await source.Bucket.GetUsageAsync(publish: false, stopping);
-            BucketCopier copier = new(source, destination, options, run, client.Time)
+            CopyRules rules = await CreateRulesAsync(source, destination, options, stopping);
+            BucketCopier copier = new(source, destination, options, rules, run, client.Time)
             {
                 Changes = changes,
                 ExpectedKeys = usage.Objects,
@@ -91,6 +104,26 @@ internal sealed class BucketCopy(
     }
 
     private static string GetFollower(string url) => $"copy/{CopyPlan.GetDigest(url)}";
+
+    private static async Task<CopyRules> CreateRulesAsync(
+        ICopyBucket source,
+        ICopyBucket destination,
+        BucketCopyOptions options,
+        CancellationToken token
+    )
+    {
+        bool hasKeys = await source.ListAsync(after: "", token).AnyAsync(token);
+        return new CopyRules
+        {
+            Source = source.Identity,
+            Incarnation = source.Incarnation,
+            IsSourceEmpty = !hasKeys,
+            KeepsRemoved = options.KeepsRemoved,
+            IsConfirmed = options.IsConfirmed,
+            ReplacesNullVersion = destination.ReplacesNullVersion,
+            HasMarkerOrigins = destination.HasMarkerOrigins,
+        };
+    }
 
     /// <returns>Null if the cluster is too full to record changes.</returns>
     private async Task<ChangeSet?> TryBeginChangesAsync(

@@ -6,8 +6,16 @@ public sealed record BucketCopyOptions
     /// <summary>The user who owns the destination if it is a Cairn bucket that must be created.</summary>
     public string? Owner { get; init; }
 
-    /// <summary>Whether copies are kept after their originals have been removed.</summary>
+    /// <summary>
+    /// Whether copies are kept after their originals have been removed or overwritten. That enables versioning in the
+    /// destination.
+    /// </summary>
     public bool KeepsRemoved { get; init; }
+
+    /// <summary>
+    /// Whether a missing original counts as deleted even if the source is empty, or has been restored since it was copied.
+    /// </summary>
+    public bool IsConfirmed { get; init; }
 
     /// <summary>Whether all keys are compared, even if the source has recorded which have changed.</summary>
     public bool IsFull { get; init; }
@@ -45,6 +53,12 @@ public sealed record BucketCopyResult
 
     /// <summary>The number of copies without an original that stay, because of object lock or by request.</summary>
     public long Kept { get; init; }
+
+    /// <summary>
+    /// The number of copies without an original that stay for lack of <see cref="BucketCopyOptions.IsConfirmed"/>. Their
+    /// keys count as failed.
+    /// </summary>
+    public long Unconfirmed { get; init; }
 
     /// <summary>The number of keys that others have written in the destination.</summary>
     public long ForeignKeys { get; init; }

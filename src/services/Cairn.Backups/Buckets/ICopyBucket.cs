@@ -23,6 +23,12 @@ internal interface ICopyBucket
     /// <summary>Distinguishes the copies of this bucket's versions from all others.</summary>
     string Identity { get; }
 
+    /// <summary>Changes when the bucket is restored, which can lose versions. It is empty if that cannot be known.</summary>
+    string Incarnation { get; }
+
+    /// <summary>What precedes each key where it is stored, or empty.</summary>
+    string Prefix { get; }
+
     /// <summary>Whether the copy of a null version replaces the null version that the key has here.</summary>
     bool ReplacesNullVersion { get; }
 

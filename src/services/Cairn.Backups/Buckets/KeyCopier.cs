@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
-using Cairn.Common;
 
 namespace Cairn.Backups.Buckets;
 
@@ -35,15 +34,17 @@ internal sealed record KeyOutcome(
     bool HasDiffered,
     string? Problem = null,
     int Kept = 0,
-    bool HasForeignVersions = false
+    bool HasForeignVersions = false,
+    int Unconfirmed = 0
 );
 
 /// <summary>Carries out the <see cref="CopyPlan"/> of one key at a time. It can be used concurrently for different keys.</summary>
+/// <param name="commonRules">The rules without the place and the time, which differ for each key.</param>
 /// <param name="reportBytes">Receives the number of bytes of each read.</param>
 internal sealed class KeyCopier(
     ICopyBucket source,
     ICopyBucket destination,
-    bool keepsRemoved,
+    CopyRules commonRules,
     TimeProvider time,
     Action<int> reportBytes
 )
@@ -123,17 +124,15 @@ internal sealed class KeyCopier(
         CancellationToken token
     )
     {
-        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-        CopyRules rules = new(
-            source.Identity,
-            keepsRemoved,
-            destination.ReplacesNullVersion,
-            destination.HasMarkerOrigins,
-            nowMs
-        );
+        CopyRules rules = commonRules with
+        {
+            Place = CopyPlan.GetPlace(destination.Prefix, key),
+            NowMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+        };
         List<ObjectRecord> copies = await DescribeAllAsync(destination, key, listedCopies, token);
         CopyPlan plan = CopyPlan.Create(listedOriginals, copies, rules);
-        if (!plan.HasWork && !plan.IsConflict && (checks & ~KeyChecks.Result) == KeyChecks.None)
+        bool isSettled = !plan.HasWork && plan.Problem is null && plan.Suspects.Count == 0;
+        if (isSettled && (checks & ~KeyChecks.Result) == KeyChecks.None)
         {
             return new KeyOutcome(HasDiffered: false, Problem: null, plan.Kept, plan.HasForeignVersions);
         }
@@ -142,14 +141,13 @@ internal sealed class KeyCopier(
         List<ObjectRecord> originals = await DescribeAllAsync(source, key, listedOriginals, token);
         string? problem = RemoveUncopyable(originals, copies, rules);
         plan = CopyPlan.Create(originals, copies, rules);
-        if (plan.IsConflict)
+        string? obstacle = await FindObstacleAsync(key, plan, token);
+        if (obstacle is not null)
         {
-            const string Conflict =
-                "the destination has a version that is not a copy, which a copy would hide or replace; "
-                + "to copy the key anyway, delete that version";
-            return new KeyOutcome(HasDiffered: false, Conflict, Kept: 0, HasForeignVersions: true);
+            return new KeyOutcome(HasDiffered: false, obstacle, plan.Kept, plan.HasForeignVersions, plan.Unconfirmed);
         }
 
+        problem ??= plan.Problem;
         await ApplyAsync(key, plan, copies.LastOrDefault(), rules, token);
         bool hasDiffered = plan.HasWork;
         if (hasDiffered && checks.HasFlag(KeyChecks.Result))
@@ -167,7 +165,26 @@ internal sealed class KeyCopier(
             problem = await CompareContentAsync(key, plan.Matches, token) ?? problem;
         }
 
-        return new KeyOutcome(hasDiffered, problem, plan.Kept, plan.HasForeignVersions);
+        return new KeyOutcome(hasDiffered, problem, plan.Kept, plan.HasForeignVersions, plan.Unconfirmed);
+    }
+
+    /// <summary>Returns why no part of a plan can be carried out, or null if all of it can.</summary>
+    private async Task<string?> FindObstacleAsync(string key, CopyPlan plan, CancellationToken token)
+    {
+        if (plan.IsConflict)
+        {
+            return plan.Problem;
+        }
+
+        // A version that already has a copy may have to be appended again, by a run that lacks its key.
+        string? obstacle = plan.Additions.Select(FindCopyObstacle).FirstOrDefault(static found => found is not null);
+        return obstacle ?? await CompareContentAsync(key, plan.Suspects, token);
+    }
+
+    private string? FindCopyObstacle(ObjectRecord original)
+    {
+        string? obstacle = source.FindReadObstacle(original) ?? destination.FindWriteObstacle(original);
+        return obstacle is null ? null : $"version {original.GetVersionId()} {obstacle}";
     }
 
     /// <summary>Removes the versions that have no copy and cannot get one, and returns the reason for one of them.</summary>
@@ -177,10 +194,10 @@ internal sealed class KeyCopier(
         for (int i = originals.Count - 1; i >= 0; i--)
         {
             ObjectRecord original = originals[i];
-            string? obstacle = source.FindReadObstacle(original) ?? destination.FindWriteObstacle(original);
+            string? obstacle = FindCopyObstacle(original);
             if (obstacle is not null && !copies.Exists(copy => CopyPlan.IsCopy(copy, original, rules)))
             {
-                problem ??= $"version {original.GetVersionId()} {obstacle}";
+                problem ??= obstacle;
                 originals.RemoveAt(i);
             }
         }
@@ -218,16 +235,12 @@ internal sealed class KeyCopier(
 
         foreach (ObjectRecord original in plan.Additions)
         {
-            latest = await AddAsync(key, original, latest, token);
+            latest = await AddAsync(key, original, latest, rules, token);
             Interlocked.Increment(ref _copied);
         }
 
         foreach (ObjectRecord copy in plan.Removals)
         {
-            Invariant.Require(
-                copy.IsDeleteMarker || (copy.Origin?.Source == rules.Source && !copy.LegalHold),
-                $"version {copy.Id} of key '{key}' is not an unlocked copy, and must not be removed"
-            );
             await destination.RemoveAsync(key, copy, token);
             Interlocked.Increment(ref _removed);
         }
@@ -237,10 +250,11 @@ internal sealed class KeyCopier(
         string key,
         ObjectRecord original,
         ObjectRecord? latest,
+        CopyRules rules,
         CancellationToken token
     )
     {
-        ObjectRecord attributes = new(original) { Origin = CopyPlan.CreateOrigin(original, source.Identity) };
+        ObjectRecord attributes = new(original) { Origin = CopyPlan.CreateOrigin(original, rules) };
         if (original.IsDeleteMarker)
         {
             return await destination.AddAsync(key, new NewCopy(attributes, PartSizes: [], Stream.Null), latest, token);

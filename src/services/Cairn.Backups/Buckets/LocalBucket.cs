@@ -51,7 +51,12 @@ internal sealed class LocalBucket : ICopyBucket
     /// <summary>Unlike the ID of the bucket, it survives a restore under the same name.</summary>
     public string Identity => CopyPlan.GetDigest($"{_record.Name} {_record.CreatedMs}");
 
-    public bool ReplacesNullVersion => true;
+    public string Incarnation => CopyPlan.GetDigest($"{_record.Id} {_record.Restored?.RestoredMs}");
+
+    public string Prefix => "";
+
+    /// <summary>If it is false, the copy of a null version is stored as an ordinary version.</summary>
+    public bool ReplacesNullVersion { get; private init; }
 
     public bool HasMarkerOrigins => true;
 
@@ -76,16 +81,17 @@ internal sealed class LocalBucket : ICopyBucket
     }
 
     /// <summary>Creates the bucket if necessary, and enables versioning and object lock if the source has them.</summary>
-    /// <param name="owner">The owner of a new bucket. An existing one must have this owner, unless it is null.</param>
+    /// <param name="options">An existing bucket must have their owner, unless that is null.</param>
     public static async Task<LocalBucket> OpenDestinationAsync(
         BucketStore store,
         string name,
-        string? owner,
+        BucketCopyOptions options,
         CopySettings settings,
         SecretAdmin? secrets,
         CancellationToken token
     )
     {
+        string? owner = options.Owner;
         S3CatalogView view = await store.Catalog.GetViewAsync();
         BucketRecord record = await view.FindBucketAsync(name, token) ?? await CreateAsync(store, name, owner, token);
         if (owner is not null && record.Owner != owner)
@@ -97,9 +103,12 @@ internal sealed class LocalBucket : ICopyBucket
         }
 
         RequireNotSuspended(store, record);
-        record = await store.Catalog.UpdateBucketAsync(record, current => Configure(current, settings), token);
+        record = await store.Catalog.UpdateBucketAsync(record, current => Configure(current, settings, options), token);
         SettingsRecord catalogSettings = await view.GetSettingsAsync(token);
-        return new LocalBucket(store, record, secrets, catalogSettings.MasterKey);
+        return new LocalBucket(store, record, secrets, catalogSettings.MasterKey)
+        {
+            ReplacesNullVersion = !options.KeepsRemoved,
+        };
     }
 
     public IAsyncEnumerable<KeyHistory> ListAsync(string after, CancellationToken token) =>
@@ -178,6 +187,7 @@ internal sealed class LocalBucket : ICopyBucket
         ObjectRecord version = copy.Attributes.Clone();
         string random = RandomNumberGenerator.GetHexString(32, lowercase: true);
         version.Id = VersionRules.ChooseIdOfCopy(latest, version.Id, version.ModifiedMs, random);
+        version.IsNull = version.IsNull && ReplacesNullVersion;
         version.Owner = _record.Owner;
         version.Parts = copy.PartSizes.Count;
         version.Encryption = MustEncrypt(version) ? new EncryptionRecord { MasterKey = _currentMasterKey } : null;
@@ -278,9 +288,13 @@ internal sealed class LocalBucket : ICopyBucket
     }
 
     /// <summary>Nothing is ever disabled, because the destination may be in use by now.</summary>
-    private static void Configure(BucketRecord bucket, CopySettings source)
+    private static void Configure(BucketRecord bucket, CopySettings source, BucketCopyOptions options)
     {
-        if (bucket.Versioning == Versioning.Unversioned)
+        if (options.KeepsRemoved)
+        {
+            bucket.Versioning = Versioning.Enabled;
+        }
+        else if (bucket.Versioning == Versioning.Unversioned)
         {
             bucket.Versioning = source.Versioning;
         }

@@ -15,7 +15,7 @@ internal static class RemoteAttributes
 
     private const string MetadataPrefix = "x-amz-meta-";
 
-    /// <summary>The metadata in which a copy records its origin, as SOURCE/VERSION/FINGERPRINT.</summary>
+    /// <summary>The metadata in which a copy records its origin, as SOURCE/INCARNATION/PLACE/VERSION/FINGERPRINT.</summary>
     private const string OriginHeader = MetadataPrefix + "cairn-origin";
 
     public static DateTime ToTime(long unixMs) => DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime;
@@ -53,11 +53,15 @@ internal static class RemoteAttributes
             {
                 version.Headers.Add(new Pair { Name = name.ToLowerInvariant(), Value = value });
             }
-            else if (value.Split('/') is [string source, string id, string fingerprint])
+            else if (
+                value.Split('/') is [string source, string incarnation, string place, string id, string fingerprint]
+            )
             {
                 version.Origin = new OriginRecord
                 {
                     Source = source,
+                    Incarnation = incarnation,
+                    Place = place,
                     VersionId = id,
                     Fingerprint = fingerprint,
                 };
@@ -106,7 +110,9 @@ internal static class RemoteAttributes
             }
         }
 
-        metadata[OriginHeader] = $"{version.Origin.Source}/{version.Origin.VersionId}/{version.Origin.Fingerprint}";
+        OriginRecord origin = version.Origin;
+        metadata[OriginHeader] =
+            $"{origin.Source}/{origin.Incarnation}/{origin.Place}/{origin.VersionId}/{origin.Fingerprint}";
     }
 
     public static List<Tag> FormatTags(ObjectRecord version) =>

@@ -42,6 +42,10 @@ internal sealed class RemoteBucket : ICopyBucket, IDisposable
 
     public string Identity { get; }
 
+    public string Incarnation => "";
+
+    public string Prefix => _connection.Prefix;
+
     public bool ReplacesNullVersion => _versioning != Versioning.Enabled;
 
     public bool HasMarkerOrigins => false;
