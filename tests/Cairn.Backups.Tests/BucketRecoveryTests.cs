@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
-using Cairn.BackupService;
 using Cairn.Backups.Archives;
+using Cairn.BackupService;
 using Cairn.Buckets;
 using Cairn.Buckets.Records;
 using Cairn.Client;

@@ -919,7 +919,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         // New credentials or settings do not make it another target, so its failed operations can be resumed.
         TargetRecord added = target.Clone();
-        if (old is not null && old.Url == target.Url && old.ClusterPool == target.ClusterPool)
+        if (old is not null && BackupLocation.AreSame(old.Url, target.Url) && old.ClusterPool == target.ClusterPool)
         {
             added.Id = old.Id;
         }

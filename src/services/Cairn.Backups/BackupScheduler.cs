@@ -863,6 +863,14 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         foreach ((Job job, StatusRecord status) in group.Zip(statuses))
         {
             StatusRecord next = GetNextStatus(job, status, outcome);
+
+            // A run that has ended early may not have requested its check, and an older listing lacks its backup.
+            bool hasEndedEarly = outcome.IsCanceled || outcome.Failure is not null;
+            if (hasEndedEarly && next.Backup != status.Backup && job.Chain is not null)
+            {
+                await _catalog.Chains.RequestCheckAsync(job.Chain.Value, token);
+            }
+
             if (!next.Equals(status))
             {
                 await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);

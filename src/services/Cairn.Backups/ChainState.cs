@@ -89,7 +89,8 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
         return !hasOwnOrLaterManifest;
     }
 
-    /// <summary>The backups that still have a claim, although they have ended or have never entered the inventory.</summary>
+    /// <summary>The backups that have a claim, but are not unfinished.</summary>
+    /// <remarks>One that is just starting or finishing is among them. Deleting its claim only makes it fail.</remarks>
     public string[] GetLeftoverClaims()
     {
         IEnumerable<string> unfinished = GetBackups().Where(IsUnfinished);

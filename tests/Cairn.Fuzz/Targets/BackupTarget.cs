@@ -122,7 +122,11 @@ internal sealed class BackupTarget : FuzzTarget
 
     private static byte[] CreateArchiveSeed(SegmentIndex index)
     {
-        ArchiveHeader header = new() { Bucket = new() { Settings = new() }, NextNumber = PageNumber + 1 };
+        ArchiveHeader header = new()
+        {
+            Bucket = new() { Settings = new() },
+            NextNumber = PageNumber + 1,
+        };
         header.Pages.Add(new ArchiveHeader.Types.Page { FirstKey = "key", Number = PageNumber });
         header.Data.Add(new ArchiveHeader.Types.DataSegment { Bytes = PackBytes, LiveBytes = 100 });
 

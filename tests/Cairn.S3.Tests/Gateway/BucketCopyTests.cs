@@ -4,6 +4,7 @@ using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Cairn.Backups.Buckets;
+using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Control;
 using Cairn.InProcess;
@@ -288,11 +289,7 @@ public sealed class BucketCopyTests(GatewayFixture s3) : GatewayTestBase(s3)
         await Client.DeleteObjectAsync(Name, "new");
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Bucket source = await OpenBucketAsync(cluster, new());
-        await source.Store.Catalog.UpdateBucketAsync(
-            source.Record,
-            b => b.Restored = new() { RestoredMs = 1 },
-            default
-        );
+        await source.Store.Catalog.UpdateBucketAsync(source.Record, RestoreElsewhere, default);
 
         Assert.Equal(2, (await CopyAsync(isImport: false)).Unconfirmed);
         CliResult full = await RunAsync(isImport: false, "--full");
@@ -301,6 +298,12 @@ public sealed class BucketCopyTests(GatewayFixture s3) : GatewayTestBase(s3)
 
         Assert.True((await CopyAsync(isImport: false, "--yes-i-really-mean-it")).IsEqual);
         Assert.Equal(["k old"], await ReadCopyAsync());
+
+        static void RestoreElsewhere(BucketRecord bucket)
+        {
+            bucket.Restored = new RestoreOrigin { Backup = "backup", OriginalCreatedMs = bucket.CreatedMs };
+            bucket.CreatedMs++;
+        }
     }
 
     [Fact]

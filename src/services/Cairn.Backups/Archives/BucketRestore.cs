@@ -42,8 +42,8 @@ internal sealed class BucketRestore
     public Action<string>? OnLost { get; set; }
 
     /// <summary>
-    /// Whether the bucket gets the original's creation time. Under the same name, it then continues the original's backups
-    /// and copies, so the original must not be in use in another cluster.
+    /// Whether the bucket gets the original's creation time. Under the same name, it then continues the original's backups,
+    /// so the original must not be in use in another cluster.
     /// </summary>
     public bool KeepsIdentity { get; set; }
 
@@ -203,9 +203,13 @@ internal sealed class BucketRestore
             await store.Catalog.UpdateBucketAsync(bucket, RecordOrigin, token);
         }
 
+        // A restore that skips damage can continue what a recovery has begun.
+        long originalCreatedMs = Header.Bucket.Settings.CreatedMs;
+        bool keepsIdentity = KeepsIdentity || bucket.CreatedMs == originalCreatedMs;
+
         BucketDescription description = new(Header.Bucket) { IsSuspended = true };
         description.Settings.Name = name;
-        description.Settings.CreatedMs = KeepsIdentity ? Header.Bucket.Settings.CreatedMs : store.NowMs;
+        description.Settings.CreatedMs = keepsIdentity ? originalCreatedMs : bucket.CreatedMs;
         description.Settings.Documents[MarkerDocument] = _id;
         return await store.Transfer.ImportBucketAsync(description, current => RequireUnfinished(name, current), token);
 
@@ -218,7 +222,12 @@ internal sealed class BucketRestore
         void RecordOrigin(BucketRecord current)
         {
             RequireUnfinished(name, current);
-            current.Restored = new RestoreOrigin { Backup = _id, BackupMs = _backupMs, RestoredMs = store.NowMs };
+            current.Restored = new RestoreOrigin
+            {
+                Backup = _id,
+                BackupMs = _backupMs,
+                OriginalCreatedMs = Header.Bucket.Settings.CreatedMs,
+            };
         }
     }
 

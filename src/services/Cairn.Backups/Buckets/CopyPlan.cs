@@ -114,7 +114,7 @@ internal sealed class CopyPlan
     /// <summary>The number of copies that have no original, but stay because of a lock or by request.</summary>
     public int Kept { get; private set; }
 
-    /// <summary>The number of copies that have no original, and that only a confirmed run destroys or hides.</summary>
+    /// <summary>The number of copies that have no original, and that only a confirmed run destroys.</summary>
     public int Unconfirmed { get; private set; }
 
     /// <summary>Whether the destination has a version that is not a copy from this source.</summary>

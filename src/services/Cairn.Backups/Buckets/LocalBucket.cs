@@ -49,9 +49,10 @@ internal sealed class LocalBucket : ICopyBucket
     public Bucket Bucket { get; }
 
     /// <summary>Unlike the ID of the bucket, it survives a restore under the same name.</summary>
-    public string Identity => CopyPlan.GetDigest($"{_record.Name} {_record.CreatedMs}");
+    public string Identity =>
+        CopyPlan.GetDigest($"{_record.Name} {_record.Restored?.OriginalCreatedMs ?? _record.CreatedMs}");
 
-    public string Incarnation => CopyPlan.GetDigest($"{_record.Id} {_record.Restored?.RestoredMs}");
+    public string Incarnation => CopyPlan.GetDigest($"{_record.Id} {_record.Restored?.Backup}");
 
     public string Prefix => "";
 

@@ -154,7 +154,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
         if (source.EmptiedChains.Contains(chain))
         {
-            return Skip(step, "all of its backups have been removed; if an intruder did that, see 'cairn backup rewind'");
+            return Skip(
+                step,
+                "all of its backups have been removed; if an intruder did that, see 'cairn backup rewind'"
+            );
         }
 
         if (all.Length == 0)
@@ -317,7 +320,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             );
         }
 
-        return exists with { Note = $"{name} is left as it is, and may differ from this backup" };
+        return exists with
+        {
+            Note = $"{name} is left as it is, and may differ from this backup",
+        };
     }
 
     private RecoveryStep CompareWithBuckets(RecoveryStep step)
