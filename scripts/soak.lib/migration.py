@@ -20,6 +20,7 @@ from datetime import datetime, timedelta, timezone
 import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
+from botocore.handlers import add_expect_header
 
 BUCKET = "photos"
 BACKUP = "backup"
@@ -53,7 +54,11 @@ def connect(url, timeout=60):
         retries={"max_attempts": 0},
         read_timeout=timeout,
     )
-    return boto3.client("s3", endpoint_url=url, region_name="us-east-1", config=config)
+    client = boto3.client("s3", endpoint_url=url, region_name="us-east-1", config=config)
+
+    # After an empty upload with 'Expect: 100-continue', the next request to MinIO on that connection stalls.
+    client.meta.events.unregister("before-call.s3", add_expect_header)
+    return client
 
 
 minio = connect(MINIO_URL)
