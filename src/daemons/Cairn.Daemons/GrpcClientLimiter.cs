@@ -59,6 +59,7 @@ public sealed class GrpcClientLimiter
         _time = time;
         _anonymousCallLimiter = new(time);
         RejectionLog = new(time);
+        ConnectionPacer = new(RejectionLog, time);
 
         // The property is read for each check, because the daemon sets it after construction.
         Func<Credential, bool> hasCapabilities = peer => HasCapabilities(peer);
@@ -98,6 +99,8 @@ public sealed class GrpcClientLimiter
     public IReadOnlyList<string> ExpensiveMethods { get; init; } = [];
 
     internal ClientSlotPool<ConnectionContext> Connections { get; }
+
+    internal ConnectionPacer ConnectionPacer { get; }
 
     /// <summary>Serves a call if a slot is available for its client. Otherwise the client is asked to retry.</summary>
     public async Task ServeAsync(HttpContext call, RequestDelegate serve)

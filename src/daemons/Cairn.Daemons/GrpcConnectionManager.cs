@@ -1,3 +1,4 @@
+using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Hosting.Listening;
 using Cairn.Linux;
@@ -74,11 +75,41 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
 
         if (limiter is not null && limiter.IsLimited(credential))
         {
-            await ServeClientAsync(limiter.Connections, credential, connection, serve);
+            await ServePacedAsync(limiter.ConnectionPacer, credential, connection, paced =>
+                ServeClientAsync(limiter.Connections, credential, paced, serve)
+            );
+        }
+        else if (limiter is not null && credential.Name.IsOsd)
+        {
+            await ServePacedAsync(limiter.ConnectionPacer, credential, connection, serve);
         }
         else
         {
             await serve(connection);
+        }
+    }
+
+    private static async Task ServePacedAsync(
+        ConnectionPacer pacer,
+        Credential key,
+        ConnectionContext connection,
+        ConnectionDelegate serve
+    )
+    {
+        string host = (connection.RemoteEndPoint as IPEndPoint)?.Address.ToString() ?? "";
+        bool wasDelayed = await pacer.WaitForTurnAsync(key, host, CancellationToken.None);
+        if (wasDelayed)
+        {
+            pacer.ReportDelay(key);
+        }
+
+        try
+        {
+            await serve(connection);
+        }
+        finally
+        {
+            pacer.Refund(key, host);
         }
     }
 

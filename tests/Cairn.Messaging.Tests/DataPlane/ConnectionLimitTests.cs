@@ -95,8 +95,10 @@ public class ConnectionLimitTests : IDisposable
         const int Count = 2000;
         // Handshakes are CPU-intensive, so running all of them concurrently would only make them wait for each other.
         const int BatchSize = 50;
+
+        // The connections stand for those of many hosts, but all come from one.
         await using DataListener listener = Listen(
-            _cluster.CreateOptions(Osd),
+            _cluster.CreateOptions(Osd) with { PacesConnections = false },
             new RecordingHandler(static (c, f, _) => c.Send(f))
         );
         DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));

@@ -54,6 +54,7 @@ public sealed class DataListener : IAsyncDisposable
     private readonly HashSet<DataConnection> _connections = [];
     private readonly ClientSlotPool<DataConnection> _clientSlots;
     private readonly HandshakeTracker _handshakeTracker;
+    private readonly ConnectionPacer _pacer;
     private readonly LogRateLimiter _logLimiter = new();
     private readonly Task _accepting;
     private readonly ITimer _stallCheck;
@@ -102,6 +103,7 @@ public sealed class DataListener : IAsyncDisposable
         }
 
         _handshakeTracker = new(options.Time);
+        _pacer = new(options.RejectionLog, options.Time);
         _stallCheck = StartStallCheck();
         _accepting = StartAcceptLoopsAsync();
     }
@@ -319,6 +321,7 @@ public sealed class DataListener : IAsyncDisposable
     private void Unregister(DataConnection connection, HostPort remote)
     {
         _clientSlots.Release(connection.Credential, connection);
+        _pacer.Refund(connection.Credential with { User = null }, remote.Host);
         LogIfFrameWasMalformed(connection, remote);
 
         lock (_lock)
@@ -442,10 +445,16 @@ public sealed class DataListener : IAsyncDisposable
 
         ConfigureSocket(socket);
         LoopChannel channel = new(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout };
-        Handshaker handshaker = new(channel, remote, _options);
+        bool wasDelayed = false;
+        Handshaker handshaker = new(channel, remote, _options) { BeforeReply = _options.PacesConnections ? PaceAsync : null };
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);
+
+            if (wasDelayed)
+            {
+                _pacer.ReportDelay(handshake.Peer);
+            }
 
             ApplyLimits(handshake.Reader, handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
@@ -461,6 +470,13 @@ public sealed class DataListener : IAsyncDisposable
 
             handshaker.Abort();
             throw;
+        }
+
+        async Task PaceAsync(Credential claimed, CancellationToken cancellationToken)
+        {
+            // All users for whom a gateway acts share the account of its key.
+            Credential key = claimed with { User = null };
+            wasDelayed = await _pacer.WaitForTurnAsync(key, remote.Host, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -55,6 +55,9 @@ public sealed record DataPlaneOptions
 
     public int MaxConnections { get; init; } = 16384;
 
+    /// <summary>Whether a listener slows down a key that opens many connections from one host.</summary>
+    public bool PacesConnections { get; init; } = true;
+
     /// <summary>The clock used to measure a connection's age.</summary>
     /// <remarks>It also drives the timeouts.</remarks>
     public TimeProvider Time { get; init; } = TimeProvider.System;

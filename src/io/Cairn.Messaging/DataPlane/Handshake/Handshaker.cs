@@ -51,6 +51,11 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     /// <summary>Whether the initiator offered crc, and has not switched to TLS as required.</summary>
     public bool IsPeerModeTooWeak => _offeredMode < _mode && _tlsCertificate is null;
 
+    /// <summary>
+    /// The acceptor waits for this before it answers. It gets the key that the initiator claims, which is unverified.
+    /// </summary>
+    public Func<Credential, CancellationToken, Task>? BeforeReply { get; init; }
+
     private FrameReader Reader => _reader ?? throw new InvalidOperationException("the handshake has not started");
 
     /// <summary>Performs the handshake as the end that opened the connection.</summary>
@@ -187,7 +192,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
 
         // An initiator that is a gateway names the client that it acts for, which is not in its certificate.
         EntityName? user = ParseUser(peerHello.User);
-        RejectEarlyIfUnauthorized(peerHello, user);
+        await AdmitEarlyAsync(peerHello, user, cancellationToken).ConfigureAwait(false);
 
         // The reply confirms the user, and proves this daemon's identity with a signature over both Hellos.
         ByteString localHello = CreateHello(target: "", peerHello.User);
@@ -211,15 +216,22 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     }
 
     /// <summary>
-    /// Rejects an unauthorized initiator before its certificate has been verified, because it considers itself
-    /// connected as soon as it has sent its proof.
+    /// Rejects or delays an initiator before its certificate has been verified, because it considers itself connected
+    /// as soon as it has sent its proof.
     /// </summary>
-    private void RejectEarlyIfUnauthorized(Hello peerHello, EntityName? user)
+    private async Task AdmitEarlyAsync(Hello peerHello, EntityName? user, CancellationToken cancellationToken)
     {
         X509Certificate2 certificate = GetPeerCertificate(peerHello);
-        if (Credential.TryRead(certificate, out Credential claimed))
+        if (!Credential.TryRead(certificate, out Credential claimed))
         {
-            EnsureAuthorized(claimed with { User = user });
+            return;
+        }
+
+        Credential peer = claimed with { User = user };
+        EnsureAuthorized(peer);
+        if (BeforeReply is not null)
+        {
+            await BeforeReply(peer, cancellationToken).ConfigureAwait(false);
         }
     }
 
