@@ -906,7 +906,7 @@ public sealed class S3Admin
         return record;
     }
 
-    private static async Task<BucketRecord> GetBucketAsync(BucketStore store, string name, CancellationToken token)
+    internal static async Task<BucketRecord> GetBucketAsync(BucketStore store, string name, CancellationToken token)
     {
         S3CatalogView view = await store.Catalog.GetViewAsync();
         BucketRecord? bucket = await view.FindBucketAsync(name, token);
@@ -1007,7 +1007,7 @@ public sealed class S3Admin
     }
 
     /// <summary>Opens the bucket store, runs an action on it, and converts S3 errors to admin errors.</summary>
-    private async Task<T> RunAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)
+    internal async Task<T> RunAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)
     {
         try
         {
