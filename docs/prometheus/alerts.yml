@@ -182,7 +182,7 @@ groups:
           summary: "A gateway, console or backup service is down"
           command: "cairn health detail; cairn service ls"
       - alert: CairnGatewayError
-        expr: (ceph_health_detail{name="GATEWAY_ERROR"} == 1) unless on (cluster, name) cairn_health_muted
+        expr: (ceph_health_detail{name=~"GATEWAY_ERROR|GATEWAY_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
         for: 5m
         labels: { severity: warning }
         annotations:

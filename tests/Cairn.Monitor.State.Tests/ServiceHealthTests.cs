@@ -22,6 +22,7 @@ public sealed class ServiceHealthTests
         "BACKUP_FAILING",
         "BACKUP_SERVICE_DOWN",
         "DAEMON_METRICS_UNAVAILABLE",
+        "GATEWAY_DOWN",
         "GATEWAY_ERROR",
         "RECENT_CRASH",
         "SERVICE_CERTIFICATE_EXPIRING",
@@ -214,6 +215,28 @@ public sealed class ServiceHealthTests
         string[] warnings = ["DAEMON_METRICS_UNAVAILABLE", "RECENT_CRASH", "SERVICE_CERTIFICATE_EXPIRING"];
         string[] expected = isTrusted ? warnings : [];
         Assert.Equal(expected, Evaluate());
+    }
+
+    [Fact]
+    public void S3_is_reported_once_it_has_had_no_gateway_for_the_grace_period()
+    {
+        const long PastGraceMs = ServiceTracker.S3GatewayGraceMs + 1;
+        Assert.Empty(Evaluate(PastGraceMs));
+
+        _world.CreatePool("s3");
+        Assert.Empty(Evaluate(leaderForMs: ServiceTracker.S3GatewayGraceMs));
+        Assert.Equal(["GATEWAY_DOWN"], Evaluate(PastGraceMs));
+
+        string id = Report("client.s3", ServiceKind.S3, new());
+        Assert.Empty(Evaluate(PastGraceMs));
+
+        Advance(1);
+        _world.Apply(new Change { ServiceStopped = id });
+        Advance(PastTimeoutMs);
+        Assert.Empty(Evaluate(PastGraceMs));
+
+        Advance(ServiceTracker.S3GatewayGraceMs);
+        Assert.Equal(["GATEWAY_DOWN"], Evaluate(PastGraceMs));
     }
 
     [Fact]

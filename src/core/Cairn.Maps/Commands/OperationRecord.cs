@@ -68,6 +68,7 @@ public sealed partial class OperationRecord
             OperationKind.Export => DescribeTransfer(DescribeExportedData(volume), Request.File),
             OperationKind.Backup or OperationKind.Mirror => DescribeTransfer(volume, backup),
             OperationKind.BackupRestore or OperationKind.BackupVerify => DescribeTransfer(backup, volume),
+            OperationKind.S3Maintenance => Request.Summary,
             OperationKind.Scrub or OperationKind.BucketCopy => Request.Summary,
             _ => volume,
         };

@@ -89,6 +89,7 @@ public static class HealthCodes
         "SECRET_STORE_FULL",
         "SERVICE_LOCKED_OUT",
         "GATEWAY_ERROR",
+        "GATEWAY_DOWN",
         "BACKUP_FAILING",
         "STANDBY_STALE",
         "BACKUP_SERVICE_DOWN",

@@ -27,6 +27,7 @@ internal static class ServiceHealth
         CheckDown(services, checks);
         CheckCertificates(reporting, input.NowUnixMs, checks);
         CheckGateways(reporting, checks);
+        CheckS3GatewayRunning(input, checks);
         CheckBackups(reporting, checks);
         CheckBackupServiceRunning(input, checks);
     }
@@ -97,6 +98,31 @@ internal static class ServiceHealth
 
         checks.AddIfAny("GATEWAY_ERROR", HealthSeverity.HealthWarn, detail, static count =>
             $"S3 gateways or consoles report {count} problem(s)"
+        );
+    }
+
+    /// <summary>Only gateways free the space of deleted objects, so S3 needs one even while it has no clients.</summary>
+    private static void CheckS3GatewayRunning(HealthInput input, HealthCheckCollector checks)
+    {
+        bool hasClient = input.Map.Auth.ContainsKey(ClientCaps.S3Gateway);
+        bool hasPool = input.Map.FindPool(ServiceKeyOwner.S3.Pool) is not null;
+        if (!hasClient || !hasPool || input.LeaderForMs <= ServiceTracker.S3GatewayGraceMs)
+        {
+            return;
+        }
+
+        bool isRunning = input.State.Services.All.Any(ServicePolicy.IsRunningS3Gateway);
+        if (isRunning || input.Stats.Services.HasRecentS3GatewayReport(input.StatsNowMs))
+        {
+            return;
+        }
+
+        checks.Add(
+            "GATEWAY_DOWN",
+            HealthSeverity.HealthWarn,
+            "no S3 gateway is running, so no garbage is collected and no lifecycle rule is applied",
+            count: 1,
+            detail: []
         );
     }
 

@@ -123,6 +123,7 @@ public sealed class RemedyCatalog
 
             "SERVICE_DOWN" => ForEach(names, _services.ForDown),
             "GATEWAY_ERROR" => ServiceRemedies.ForGatewayErrors(),
+            "GATEWAY_DOWN" => ServiceRemedies.ForMissingS3Gateway(),
             "BACKUP_FAILING" => ServiceRemedies.ForFailingBackups(),
             "STANDBY_STALE" => ServiceRemedies.ForStaleStandbys(),
             "BACKUP_SERVICE_DOWN" => ServiceRemedies.ForMissingBackupService(),

@@ -31,6 +31,16 @@ internal sealed class ServiceRemedies(HealthInput input)
                 .If("the cause has been corrected"),
         ];
 
+    public static IEnumerable<Remedy> ForMissingS3Gateway() =>
+        [
+            Safe(
+                "Start an S3 gateway",
+                Manually("On a host that has the gateways' key, start the service", "systemctl enable --now cairn-s3"),
+                Inspect("If it was already running, read its log", "journalctl -u cairn-s3")
+            ),
+            Safe("Mute the warning", Run("health mute", "GATEWAY_DOWN")).If("you have stopped S3 on purpose"),
+        ];
+
     public static IEnumerable<Remedy> ForFailingBackups() =>
         [
             Safe(

@@ -78,6 +78,9 @@ public static class ServicePolicy
     internal static bool IsRunningBackupService(ServiceInstance instance) =>
         instance is { Kind: ServiceKind.Backup, DownSinceUnixMs: 0 } && instance.Entity == ClientCaps.BackupService;
 
+    internal static bool IsRunningS3Gateway(ServiceInstance instance) =>
+        instance is { Kind: ServiceKind.S3, DownSinceUnixMs: 0 } && instance.Entity == ClientCaps.S3Gateway;
+
     internal static string SanitizeName(string text) => Sanitize(text, MaxNameLength);
 
     /// <summary>The unit of an NBD server is started on demand, so it does not return after a power failure.</summary>

@@ -14,6 +14,9 @@ public sealed class ServiceTracker
     /// <summary>A service that has not reported for this long is considered dead.</summary>
     public const long TimeoutMs = 60_000;
 
+    /// <summary>S3 can be without any gateway for this long before health reports that.</summary>
+    public const long S3GatewayGraceMs = 900_000;
+
     /// <summary>A client can make this many changes at once, which lets all of its services stop and start.</summary>
     public const int MaxChangeBurst = 2 * ServiceRegistry.MaxInstancesPerClient;
 
@@ -28,11 +31,15 @@ public sealed class ServiceTracker
     /// <summary>The time of the last report of any backup service, which outlasts its registration.</summary>
     private long? _backupReportedAtMs;
 
+    /// <summary>The time of the last report of any S3 gateway, which outlasts its registration.</summary>
+    private long? _s3GatewayReportedAtMs;
+
     public void Clear()
     {
         _contacts.Clear();
         _burstRefilledAtMs.Clear();
         _backupReportedAtMs = null;
+        _s3GatewayReportedAtMs = null;
     }
 
     /// <summary>Counts a client's change of the registry, unless the client has made too many recently.</summary>
@@ -51,6 +58,10 @@ public sealed class ServiceTracker
     /// <summary>Whether a backup service has reported within the timeout, even if it has stopped since.</summary>
     public bool HasRecentBackupReport(long nowMs) =>
         _backupReportedAtMs is not null && nowMs - _backupReportedAtMs.Value <= TimeoutMs;
+
+    /// <summary>Whether an S3 gateway has reported within the grace period, even if it has stopped since.</summary>
+    public bool HasRecentS3GatewayReport(long nowMs) =>
+        _s3GatewayReportedAtMs is not null && nowMs - _s3GatewayReportedAtMs.Value <= S3GatewayGraceMs;
 
     /// <summary>Records the report of a registered instance.</summary>
     public void Record(string id, ServiceCondition condition, long nowMs) =>
@@ -86,7 +97,7 @@ public sealed class ServiceTracker
 
     /// <summary>
     /// Starts to measure the silence of the instances that are new to this leader, and records the latest contact with
-    /// a running backup service.
+    /// a running backup service and with a running S3 gateway.
     /// </summary>
     private void TrackRegistered(ServiceRegistry registry, long nowMs)
     {
@@ -96,6 +107,11 @@ public sealed class ServiceTracker
             if (ServicePolicy.IsRunningBackupService(instance))
             {
                 _backupReportedAtMs = Math.Max(_backupReportedAtMs ?? 0, _contacts[instance.Id].AtMs);
+            }
+
+            if (ServicePolicy.IsRunningS3Gateway(instance))
+            {
+                _s3GatewayReportedAtMs = Math.Max(_s3GatewayReportedAtMs ?? 0, _contacts[instance.Id].AtMs);
             }
         }
     }
