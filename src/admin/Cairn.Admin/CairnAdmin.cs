@@ -104,6 +104,9 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>The users, keys, quotas and buckets of the S3 gateway.</summary>
     public S3Admin S3 => new(_connection);
 
+    /// <summary>The garbage of S3 buckets.</summary>
+    public S3GarbageAdmin S3Garbage => new(S3);
+
     /// <summary>Access to the web console.</summary>
     public WebAdmin Web => new(_connection);
 

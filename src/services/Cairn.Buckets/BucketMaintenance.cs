@@ -1,14 +1,15 @@
-using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Index;
+using Cairn.Buckets.Maintenance;
 using Cairn.Common;
-using Cairn.Maps.Losses;
 
 namespace Cairn.Buckets;
 
 /// <summary>
-/// Collects garbage, and finishes whatever dead gateways have left. Every step is a transaction, so it is safe to run
-/// several passes at once, and clocks only decide when a step is attempted.
+/// What the jobs of one maintenance pass share: the buckets, the rules for when garbage is due, and the guard against
+/// losses. Every step of a job is a transaction, so it is safe to run several passes at once, and clocks only decide
+/// when a step is attempted.
 /// </summary>
 /// <remarks>
 /// A loss can bring back lifecycle rules that were removed. So an instance removes nothing if it was created while a
@@ -16,69 +17,68 @@ namespace Cairn.Buckets;
 /// </remarks>
 public sealed class BucketMaintenance(BucketStore store)
 {
-    private const string ClockName = "clock";
-
-    /// <summary>The number of garbage entries that are collected at once.</summary>
-    private const int Concurrency = 8;
-
-    /// <summary>The number of index entries that are read at once.</summary>
-    private const int PageEntries = 1000;
-
-    /// <summary>
-    /// How much faster than real time the trusted clock can run to catch up, for example after all gateways were down.
-    /// </summary>
-    private const int CatchUpRate = 10;
-
-    private static readonly string ObjectName = ServiceObject.S3Maintenance.Name;
+    private const string LifecycleDocument = "lifecycle";
 
     private readonly RemovalGuard _guard = store.CreateRemovalGuard();
-    private ClockReading? _lastReading;
+    private long _collectedEntries;
+    private long _collectedBytes;
 
     /// <summary>Whether this instance removes nothing more, because of a loss of data.</summary>
     public bool IsSuspended => _guard.IsSuspended;
 
-    /// <summary>A pass skips the buckets whose names precede this one.</summary>
-    public string FirstBucket { get; init; } = "";
+    /// <summary>
+    /// The time for which deleted data remains. If null, it is that of the store's options, or less during a
+    /// <see cref="SpaceShortage"/>.
+    /// </summary>
+    public TimeSpan? GarbageDelay { get; init; }
 
-    /// <summary>Is called for each index entry and each shard that a pass examines.</summary>
-    public Action OnStep { get; init; } = static () => { };
+    /// <inheritdoc cref="BucketOptions.PendingTimeout"/>
+    public TimeSpan PendingTimeout { get; init; } = store.Options.PendingTimeout;
 
-    /// <summary>Receives what a pass could not do. Calls can be concurrent.</summary>
+    /// <summary>Receives what <see cref="RunAsync"/> could not do.</summary>
     public Action<string, Exception> OnFailure { get; init; } = store.Options.OnDeferred;
 
+    /// <summary>The number of garbage entries that the jobs of this instance have removed.</summary>
+    public long CollectedEntries => Interlocked.Read(ref _collectedEntries);
+
+    /// <summary>The size of the data of those entries.</summary>
+    public long CollectedBytes => Interlocked.Read(ref _collectedBytes);
+
+    internal BucketStore Store => store;
+
     /// <summary>
-    /// Returns the time to use for expiry. It is stored in the cluster and follows this host's clock at a limited rate,
-    /// so a clock that is years ahead for a minute expires nothing more than ten minutes early.
+    /// Whether a job has ended only because its bucket has just been removed, or because data has been lost since it
+    /// read the index. A later pass reads the index again.
     /// </summary>
-    public async Task<long> AdvanceClockAsync(CancellationToken token)
+    public static bool IsHarmless(Exception failure)
     {
-        long hostMs = store.NowMs;
-        long storedMs = await ReadTimeAsync(ClockName, token);
-        long limitMs = storedMs == 0 ? hostMs : GetClockLimit(storedMs);
+        if (failure is S3Exception refusal)
+        {
+            return refusal.Error == S3Error.NoSuchBucket;
+        }
 
-        // The stored clock follows this host's clock up to the limit. It runs backward only if the writes of two
-        // gateways overlap, which merely delays expiry.
-        long targetMs = Math.Min(hostMs, limitMs);
-        long nextMs = Math.Max(storedMs, targetMs);
-
-        _lastReading = new ClockReading(store.Time.GetTimestamp(), nextMs);
-        await WriteTimeAsync(ClockName, nextMs, token);
-        return Math.Min(hostMs, nextMs);
+        return failure is FencedException;
     }
 
-    /// <summary>Reads a time that all gateways share, or returns zero if it has never been written.</summary>
-    public async Task<long> ReadTimeAsync(string name, CancellationToken token)
+    /// <summary>Lists the buckets, and then the orphans, which are the indexes that belong to no bucket.</summary>
+    public async IAsyncEnumerable<MaintainedBucket> ListAsync(
+        long nowMs,
+        [EnumeratorCancellation] CancellationToken token
+    )
     {
-        try
+        await foreach (BucketRecord record in store.Catalog.ListBucketsAsync(token))
         {
-            var values = await store.Pool.GetOmapAsync(ObjectName, [name], token);
-            byte[]? value = values.GetValueOrDefault(name);
-            return value is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(value);
+            yield return Describe(record, isRemoved: false);
         }
-        catch (ObjectNotFoundException)
+
+        await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
         {
-            // The first write creates the object, also after it has been lost.
-            return 0;
+            // The creator of a bucket gets some time before it is presumed dead.
+            bool isBeingCreated = orphan.IsPending && !IsOlder(orphan.Bucket.CreatedMs, nowMs, PendingTimeout);
+            if (!isBeingCreated)
+            {
+                yield return Describe(orphan.Bucket, isRemoved: true);
+            }
         }
     }
 
@@ -93,50 +93,32 @@ public sealed class BucketMaintenance(BucketStore store)
             return null;
         }
 
-        return await _guard.AllowsRemovalAsync(token) ? current : null;
-    }
-
-    /// <summary>Writes a time that all gateways share, unless the cluster is full.</summary>
-    public Task WriteTimeAsync(string name, long timeMs, CancellationToken token)
-    {
-        byte[] value = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64LittleEndian(value, timeMs);
-        return store.Pool.SetOmapAsync(ObjectName, [new(name, value)], token).SkipIfFullAsync();
+        return await AllowsRemovalAsync(token) ? current : null;
     }
 
     /// <summary>
-    /// Tidies every bucket once, and then purges the indexes that belong to no bucket. A failure in one bucket is
-    /// reported, and does not keep the others from being visited.
+    /// Collects the garbage of every bucket and orphan, and tidies their indexes, one after the other. A failure in one
+    /// bucket is reported, and does not keep the others from being visited.
     /// </summary>
-    /// <param name="visit">Further work for each bucket, which is done before it is tidied.</param>
+    /// <param name="visit">Further work for each bucket, which is done first.</param>
     public async Task RunAsync(long nowMs, Func<Bucket, Task>? visit, CancellationToken token)
     {
-        await foreach (BucketRecord record in store.Catalog.ListBucketsAsync(token))
+        await foreach (MaintainedBucket bucket in ListAsync(nowMs, token))
         {
             if (IsSuspended)
             {
                 return;
             }
 
-            if (IndexNames.Compare(record.Name, FirstBucket) < 0)
+            if (visit is not null && !bucket.IsRemoved)
             {
-                continue;
+                await RunOrReportAsync(bucket, () => visit(store.Open(bucket.Record)));
             }
 
-            if (visit is not null)
+            await RunOrReportAsync(bucket, () => CollectGarbageAsync(bucket, nowMs, token));
+            if (!bucket.IsRemoved)
             {
-                await RunOnBucketAsync(record, visit);
-            }
-
-            await RunOnBucketAsync(record, bucket => TidyAsync(bucket, nowMs, isRemoved: false, token));
-        }
-
-        // An orphan is the index of a bucket that was removed, or whose creation has not finished.
-        await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
-        {
-            if (!IsBeingCreated(orphan, nowMs) && await _guard.AllowsRemovalAsync(token))
-            {
-                await RunOnBucketAsync(orphan.Bucket, bucket => PurgeAsync(bucket, nowMs, token));
+                await RunOrReportAsync(bucket, () => TidyAsync(bucket, token));
             }
         }
     }
@@ -149,7 +131,8 @@ public sealed class BucketMaintenance(BucketStore store)
     /// </remarks>
     /// <param name="id">The suffix of the garbage entry among the entries of the key.</param>
     /// <param name="garbage">The garbage entry as the caller has read it.</param>
-    internal static async Task CollectAsync(
+    /// <returns>False if the entry has changed, for example because another gateway has collected it.</returns>
+    internal static async Task<bool> CollectAsync(
         Bucket bucket,
         string key,
         string id,
@@ -169,12 +152,56 @@ public sealed class BucketMaintenance(BucketStore store)
             bool isClaimed = await TrySwapGarbageAsync(bucket, key, id, expected: garbage, claimedEntry, token);
             if (!isClaimed)
             {
-                return;
+                return false;
             }
         }
 
         await RemoveContentAsync(bucket, claimed.Content, token);
-        await TrySwapGarbageAsync(bucket, key, id, expected: claimed, next: null, token);
+        return await TrySwapGarbageAsync(bucket, key, id, expected: claimed, next: null, token);
+    }
+
+    /// <summary>Runs an <see cref="IndexTidier"/> to its end.</summary>
+    internal Task TidyAsync(MaintainedBucket bucket, CancellationToken token)
+    {
+        IndexTidier tidier = new(this, bucket, start: null);
+        return RunSlicesAsync(tidier.RunSliceAsync, token);
+    }
+
+    internal Task<bool> AllowsRemovalAsync(CancellationToken token) => _guard.AllowsRemovalAsync(token);
+
+    internal bool IsDue(GarbageRecord garbage, long nowMs) => IsOlder(garbage.SinceMs, nowMs, GetDelay(garbage));
+
+    internal TimeSpan GetDelay(GarbageRecord garbage)
+    {
+        if (garbage.IsPending)
+        {
+            return PendingTimeout;
+        }
+
+        return GarbageDelay ?? store.Shortage.LimitDelay(store.Options.GarbageDelay);
+    }
+
+    internal void CountCollected(long bytes)
+    {
+        Interlocked.Increment(ref _collectedEntries);
+        Interlocked.Add(ref _collectedBytes, bytes);
+    }
+
+    private static MaintainedBucket Describe(BucketRecord record, bool isRemoved)
+    {
+        // A pass keeps the records of many buckets in memory, and their documents can be large.
+        bool hasRules = record.Documents.ContainsKey(LifecycleDocument);
+        record.Documents.Clear();
+        return new MaintainedBucket(record, isRemoved, hasRules);
+    }
+
+    private static async Task RunSlicesAsync(Func<CancellationToken, Task<bool>> runSlice, CancellationToken token)
+    {
+        bool hasMore = true;
+        while (hasMore)
+        {
+            hasMore = await runSlice(token);
+        }
     }
 
     /// <summary>Replaces or removes a garbage entry, and returns false instead if it is not the expected one.</summary>
@@ -250,30 +277,11 @@ public sealed class BucketMaintenance(BucketStore store)
         return index.RunAsync(key, entryNames, entries => TryReplace(entries, id, expected, next), token);
     }
 
-    /// <summary>Returns the latest time to which this gateway can advance the stored clock.</summary>
-    private long GetClockLimit(long storedMs)
-    {
-        if (_lastReading is not ClockReading last)
-        {
-            return storedMs;
-        }
-
-        TimeSpan elapsed = store.Time.GetElapsedTime(last.Timestamp);
-        return last.ClockMs + (long)(elapsed.TotalMilliseconds * CatchUpRate);
-    }
-
-    /// <summary>
-    /// Returns whether the creator of a bucket may still be running. It gets some time before it is presumed dead.
-    /// </summary>
-    private bool IsBeingCreated(OrphanRecord orphan, long nowMs)
-    {
-        return orphan.IsPending && !IsOlder(orphan.Bucket.CreatedMs, nowMs, store.Options.PendingTimeout);
-    }
-
     /// <summary>Returns whether something that was recorded at a given time has reached an age.</summary>
     private bool IsOlder(long sinceMs, long nowMs, TimeSpan age)
     {
-        if (nowMs - sinceMs >= age.TotalMilliseconds)
+        // Without a delay, the result must not depend on whose clock is ahead.
+        if (age == TimeSpan.Zero || nowMs - sinceMs >= age.TotalMilliseconds)
         {
             return true;
         }
@@ -282,228 +290,30 @@ public sealed class BucketMaintenance(BucketStore store)
         return sinceMs - store.NowMs > TimeSpan.MillisecondsPerDay;
     }
 
-    private bool IsDue(GarbageRecord garbage, long nowMs)
+    private async Task CollectGarbageAsync(MaintainedBucket bucket, long nowMs, CancellationToken token)
     {
-        TimeSpan delay = garbage.IsPending ? store.Options.PendingTimeout : store.Options.GarbageDelay;
-        return IsOlder(garbage.SinceMs, nowMs, delay);
+        GarbageJob job = new(this, bucket, start: null, nowMs);
+        await RunSlicesAsync(job.SurveySliceAsync, token);
+        if (job.IsDue)
+        {
+            await RunSlicesAsync(job.RunSliceAsync, token);
+        }
     }
 
     /// <summary>Runs work on a bucket, and reports a failure instead of throwing it.</summary>
-    private async Task RunOnBucketAsync(BucketRecord record, Func<Bucket, Task> work)
+    private async Task RunOrReportAsync(MaintainedBucket bucket, Func<Task> work)
     {
         try
         {
-            await work(store.Open(record));
-        }
-        catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
-        {
-            // The bucket has just been removed.
-        }
-        catch (FencedException)
-        {
-            // Data has been lost since the index was read. A later pass reads it again.
+            await work();
         }
         catch (Exception e)
             when (e is CairnException or S3Exception or InvalidProtocolBufferException or InvariantException)
         {
-            OnFailure($"maintain the bucket '{record.Name}'", e);
+            if (!IsHarmless(e))
+            {
+                OnFailure($"maintain the bucket '{bucket.Record.Name}'", e);
+            }
         }
     }
-
-    /// <summary>Cleans up the entries of a bucket's index, and then maintains its shards.</summary>
-    /// <param name="isRemoved">Whether the bucket has been removed, so that its open uploads are aborted too.</param>
-    private async Task TidyAsync(Bucket bucket, long nowMs, bool isRemoved, CancellationToken token)
-    {
-        FeedTrimmer feed = new(bucket.Index, isRemoved);
-        await CleanUpEntriesAsync(bucket, feed, nowMs, isRemoved, token);
-
-        ShardMap map = bucket.Index.Map;
-        await foreach (IndexShard shard in map.WalkAsync(token))
-        {
-            OnStep();
-            await MaintainShardAsync(map, shard, token);
-            feed.VisitShard(shard);
-        }
-
-        await feed.StopUnneededRecordingAsync(token).SkipIfFullAsync();
-        await feed.LimitBacklogAsync(token).SkipIfFullAsync();
-    }
-
-    /// <summary>Removes the entries of finished uploads, and collects the garbage that is due.</summary>
-    /// <param name="isRemoved">Whether the bucket has been removed, so that its open uploads are aborted too.</param>
-    private async Task CleanUpEntriesAsync(
-        Bucket bucket,
-        FeedTrimmer feed,
-        long nowMs,
-        bool isRemoved,
-        CancellationToken token
-    )
-    {
-        Space[] spaces = [Space.Garbage, Space.Upload, Space.Change];
-        IndexCursor cursor = new(bucket.Index.Map, spaces, prefix: "", after: "", PageEntries);
-        List<IndexItem> dueGarbage = [];
-        while (true)
-        {
-            IndexItem? item = await cursor.NextAsync(token);
-            if (IsSuspended)
-            {
-                return;
-            }
-
-            if (item is null)
-            {
-                break;
-            }
-
-            OnStep();
-
-            // Each entry is an upload, garbage, or the record of a change.
-            UploadRecord? upload = item.Entry.Upload;
-            GarbageRecord? garbage = item.Entry.Garbage;
-            if (upload is { IsFinished: true })
-            {
-                await bucket.Uploads.CleanUpAsync(item.Key, id: item.Suffix, token);
-            }
-            else if (upload is not null && isRemoved)
-            {
-                await bucket.Uploads.AbortIfOpenAsync(item.Key, id: item.Suffix, token);
-            }
-            else if (garbage is not null && IsDue(garbage, nowMs))
-            {
-                dueGarbage.Add(item);
-            }
-            else if (item.Space == Space.Change)
-            {
-                await feed.VisitChangeAsync(item, token);
-            }
-
-            // Garbage is collected in small batches, whose entries are processed concurrently.
-            if (dueGarbage.Count == Concurrency)
-            {
-                await CollectBatchAsync(bucket, dueGarbage, token);
-                dueGarbage.Clear();
-            }
-        }
-
-        await CollectBatchAsync(bucket, dueGarbage, token);
-    }
-
-    private Task CollectBatchAsync(Bucket bucket, List<IndexItem> items, CancellationToken token) =>
-        Task.WhenAll(items.Select(item => CollectOrReportAsync(bucket, item, token)));
-
-    /// <summary>
-    /// Collects a garbage entry. An I/O error is only reported, so the other entries are still collected.
-    /// </summary>
-    private async Task CollectOrReportAsync(Bucket bucket, IndexItem item, CancellationToken token)
-    {
-        try
-        {
-            await CollectAsync(bucket, item.Key, item.Suffix, item.Entry.Garbage, token);
-        }
-        catch (CairnException e) when (e.Status == CairnStatus.IoError)
-        {
-            OnFailure($"collect garbage in the bucket '{bucket.Record.Name}'", e);
-        }
-    }
-
-    /// <summary>
-    /// Maintains one shard, which is a key range of a bucket's index: publishes its usage, splits it if it is too
-    /// large, and merges it if it is empty. Its weight is the size of its index entries.
-    /// </summary>
-    private async Task MaintainShardAsync(ShardMap map, IndexShard shard, CancellationToken token)
-    {
-        long weight = ShardMap.GetUsage(shard).Weight;
-        await map.PublishAsync(shard.Id, token);
-
-        if (ShardMap.GetObjectSize(shard) > 0)
-        {
-            // Release 0.1 did not count omaps, and gave each shard's object the length of its entries instead. They
-            // would now count twice.
-            ObjectOperation truncate = new ObjectOperation().AssertExists().Truncate(0);
-            await map.TryAsync(shard.Id, truncate, token).SkipIfFullAsync();
-        }
-
-        if (!shard.IsActive)
-        {
-            // A split or a merge is in progress, and the gateway that began it may have died.
-            await map.Editor.FinishAsync(shard, token).SkipIfFullAsync();
-        }
-        else if (weight > store.Options.ShardWeight)
-        {
-            // SplitAsync finds the shard by any of its keys, and Low is the first one.
-            await map.Editor.SplitAsync(shard.Header.Low, token).SkipIfFullAsync();
-        }
-        else if (weight == 0 && shard.Id != ShardMap.RootId)
-        {
-            // The shard is empty, so it is merged into its predecessor. The root has none.
-            await map.Editor.RetireAsync(shard, token).SkipIfFullAsync();
-        }
-    }
-
-    /// <summary>
-    /// Removes the index of an orphan, which is a bucket that was removed or never fully created, and then its record
-    /// in the catalog. If the index is not empty yet, a later pass continues.
-    /// </summary>
-    private async Task PurgeAsync(Bucket bucket, long nowMs, CancellationToken token)
-    {
-        // The bucket's creator may be slow rather than dead. Clearing the pending flag makes the creation fail. The
-        // claim itself fails if the orphan record no longer exists.
-        OrphanRecord claimed = new() { Bucket = bucket.Record, IsPending = false };
-        bool isClaimed = await TryReplaceOrphanAsync(bucket.Record.Id, claimed, token);
-        if (!isClaimed)
-        {
-            return;
-        }
-
-        try
-        {
-            // This aborts the open uploads, cleans up the remaining entries, and merges the shards that are empty.
-            await TidyAsync(bucket, nowMs, isRemoved: true, token);
-            bool isIndexRemoved = await bucket.Index.Map.Editor.TryRemoveRootAsync(token);
-            if (!isIndexRemoved)
-            {
-                return;
-            }
-        }
-        catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
-        {
-            // The index was never created, or an earlier attempt removed it.
-        }
-
-        // The index no longer exists. Passing null removes its orphan record.
-        await TryReplaceOrphanAsync(bucket.Record.Id, next: null, token);
-    }
-
-    /// <summary>Replaces an orphan record, and returns false instead if it no longer exists.</summary>
-    /// <param name="next">Null removes the record.</param>
-    private Task<bool> TryReplaceOrphanAsync(string bucketId, OrphanRecord? next, CancellationToken token)
-    {
-        string name = S3Catalog.Orphans + bucketId;
-        return store.Catalog.UpdateAsync(ReplaceAsync, token);
-
-        async Task<bool> ReplaceAsync(CatalogTransaction transaction)
-        {
-            OrphanRecord? current = await transaction.GetAsync<OrphanRecord>(name);
-            if (current is null)
-            {
-                return false;
-            }
-
-            if (next is null)
-            {
-                transaction.Remove(name);
-            }
-            else if (!current.Equals(next))
-            {
-                transaction.Set(name, next);
-            }
-
-            return true;
-        }
-    }
-
-    /// <summary>
-    /// The value that this gateway last gave the stored clock, and the monotonic timestamp of that moment.
-    /// </summary>
-    private readonly record struct ClockReading(long Timestamp, long ClockMs);
 }

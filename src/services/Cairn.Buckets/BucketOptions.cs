@@ -40,6 +40,9 @@ public sealed record BucketOptions
     /// <summary>The number of changed keys that a bucket records for its followers, beyond its number of versions.</summary>
     public int SpareChanges { get; init; } = 100_000;
 
+    /// <summary>The number of index entries that maintenance handles before another bucket gets its turn.</summary>
+    public int SliceEntries { get; init; } = 128;
+
     public int PieceBytes { get; init; } = 4 << 20;
 
     /// <summary>

@@ -3,6 +3,7 @@ using Cairn.Buckets.Data;
 using Cairn.Buckets.Export;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Losses;
+using Cairn.Buckets.Maintenance;
 
 namespace Cairn.Buckets;
 
@@ -31,6 +32,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     public CatalogTransfer Transfer => new(this, client);
 
     public long NowMs => options.GetNowMs?.Invoke() ?? client.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    public SpaceShortage Shortage { get; } = new(client.Time);
 
     internal BucketOptions Options => options;
 

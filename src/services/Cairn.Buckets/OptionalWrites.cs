@@ -1,3 +1,5 @@
+using Cairn.Objects.Operations;
+
 namespace Cairn.Buckets;
 
 /// <summary>
@@ -5,6 +7,13 @@ namespace Cairn.Buckets;
 /// </summary>
 internal static class OptionalWrites
 {
+    /// <summary>
+    /// Adds a step that sets a small omap entry of maintenance. A full cluster accepts that within the allowance that
+    /// each PG has for the records of deletions.
+    /// </summary>
+    public static ObjectOperation SetOmapEvenIfFull(this ObjectOperation operation, string name, byte[] value) =>
+        operation.Add(new OmapSetOp([new(name, value)]) { IsForReclaim = true });
+
     /// <summary>Waits for a write, and ignores its failure if the cause is a lack of space.</summary>
     public static async Task SkipIfFullAsync(this Task write)
     {

@@ -63,6 +63,7 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
     private OperationCluster? _remote;
     private GatewayProcess? _gateway;
     private AWSCredentials? _remoteUser;
+    private AWSCredentials? _garbageOwner;
 
     public static Dictionary<OperationType, OperationRow> Table { get; } =
         new()
@@ -88,7 +89,7 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
                 Replicas = 2,
             },
             [OperationType.Scrub] = new(Successor.Worker, static (s, name) => s.ScrubAsync(name)) { Replicas = 2 },
-            [OperationType.S3Maintenance] = new(Successor.Gateway, static (s, name) => s.CollectGarbageAsync(name))
+            [OperationType.S3Maintenance] = new(Successor.Gateway, static (s, _) => s.CollectGarbageAsync())
             {
                 Replicas = 2,
             },
@@ -320,8 +321,10 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
     }
 
     /// <summary>Leaves the data of a replaced S3 object in a pool that needs both OSDs, and stops one of them.</summary>
-    private async Task<Scenario> CollectGarbageAsync(string name)
+    private async Task<Scenario> CollectGarbageAsync()
     {
+        // All scenarios use one bucket, so that only the operation of one partition has work.
+        const string BucketName = "garbage";
         if (_gateway is null)
         {
             await SetUpS3Async();
@@ -329,13 +332,19 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
         }
 
         await _gateway.StartAsync();
-        using AmazonS3Client s3 = _gateway.Connect(await GatewayProcess.CreateUserAsync(local.Cluster, name));
+        bool isFirst = _garbageOwner is null;
+        _garbageOwner ??= await GatewayProcess.CreateUserAsync(local.Cluster, "owner");
+        using AmazonS3Client s3 = _gateway.Connect(_garbageOwner);
+        if (isFirst)
+        {
+            await s3.PutBucketAsync(BucketName);
+        }
+
         byte[] live = RandomNumberGenerator.GetBytes(Size);
-        await s3.PutBucketAsync(name);
         await s3.PutObjectAsync(
             new()
             {
-                BucketName = name,
+                BucketName = BucketName,
                 Key = "k",
                 InputStream = new MemoryStream(_original),
             }
@@ -343,18 +352,13 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
         await s3.PutObjectAsync(
             new()
             {
-                BucketName = name,
+                BucketName = BucketName,
                 Key = "k",
                 InputStream = new MemoryStream(live),
             }
         );
         Assert.NotNull(await FindS3DataAsync(_original));
         await _gateway.StopAsync();
-
-        // A gateway's first pass uses the stored clock if there is one, by which the garbage would not be due yet.
-        await using CairnClient client = await local.Cluster.ConnectAsync();
-        PoolContext metadata = await client.OpenPoolAsync("s3");
-        await metadata.SetOmapAsync("maintenance", [new("clock", new byte[sizeof(long)])]);
 
         string command = $"cairn-s3 --http {local.Cluster.Address}:{GatewayPort} --gc-delay 1ms";
         return new Scenario(command, () => FindS3DataAsync(live), live, live)

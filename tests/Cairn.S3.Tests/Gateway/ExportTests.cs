@@ -87,6 +87,7 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         await PutAsync(key, new string('x', 5000));
         ChangeSet start = await bucket.Changes.BeginAsync("backup", since: null, default);
 
+        await using InProcessGateway gateway = await SwitchToOwnGatewayAsync();
         await S3.Cluster.CairnAsync("osd", "set", "full");
         try
         {
@@ -242,9 +243,5 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         await changes.ListKeysAsync(after: "", default).ToArrayAsync();
 
     private static Task MaintainAsync(Bucket bucket) =>
-        new BucketMaintenance(bucket.Store) { FirstBucket = bucket.Record.Name }.RunAsync(
-            bucket.Store.NowMs,
-            visit: null,
-            default
-        );
+        new BucketMaintenance(bucket.Store).TidyAsync(new(bucket.Record, IsRemoved: false, HasRules: false), default);
 }

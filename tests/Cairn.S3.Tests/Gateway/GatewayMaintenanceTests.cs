@@ -123,6 +123,7 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
         CompleteMultipartUploadRequest upload = await UploadPartAsync("upload");
         await Task.WhenAll(PutAsync("large", new string('x', 5000)), PutAsync("small", "x"));
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        await using InProcessGateway gateway = await SwitchToOwnGatewayAsync();
         await S3.Cluster.CairnAsync("osd", "set", "full");
         try
         {

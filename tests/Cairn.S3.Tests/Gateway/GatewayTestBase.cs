@@ -148,6 +148,19 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
         return gateway;
     }
 
+    /// <summary>
+    /// Starts a gateway, and makes <see cref="Client"/> use it. A gateway that has been refused space collects garbage
+    /// early for some minutes, which those of the fixture must not do during later tests.
+    /// </summary>
+    private protected async Task<InProcessGateway> SwitchToOwnGatewayAsync()
+    {
+        InProcessGateway gateway = new(S3.Cluster, 7590);
+        await gateway.StartAsync();
+        Clients[0].Dispose();
+        Clients[0] = gateway.Connect(S3.User);
+        return gateway;
+    }
+
     private protected async Task<Bucket> OpenBucketAsync(CairnClient cluster, BucketOptions options)
     {
         BucketStore store = await BucketStore.OpenAsync(cluster, options, default);

@@ -4,6 +4,7 @@ using Cairn.Buckets;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Losses;
+using Cairn.Buckets.Maintenance;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Maps.Losses;
@@ -97,7 +98,10 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         await store.Pool.CreateAsync(ServiceObject.S3Maintenance.Name, exclusive: false);
         await store.Pool.RemoveAsync(ServiceObject.S3Maintenance.Name);
 
-        Assert.NotEqual(0, await new BucketMaintenance(store).AdvanceClockAsync(default));
+        BacklogStore backlogs = new(store);
+        Assert.Empty(await backlogs.ReadAsync(["test"], default));
+        await backlogs.WriteAsync("test", new MaintenanceBacklog { Count = 7 }, default);
+        Assert.Equal(7, (await backlogs.ReadAsync(["test"], default))["test"].Count);
     }
 
     [Theory]

@@ -37,12 +37,44 @@ public sealed class MajorityClockTests
         Assert.Equal(Now.AddYears(expected).ToUnixTimeMilliseconds(), clock.NowMs);
     }
 
+    [Fact]
+    public void Expiry_follows_a_jump_of_the_only_clock_after_it_has_lasted_for_an_hour()
+    {
+        FakeClock time = new() { Wall = Now };
+        MajorityClock clock = new(time);
+        clock.Update([Now]);
+
+        // The first jump is corrected in time, and the third restarts the wait of the second.
+        Assert.Equal(0, Advance(minutes: 1, errorDays: 3000));
+        Assert.NotNull(clock.Problem);
+        Assert.Equal(0, Advance(minutes: 59, errorDays: 0));
+        Assert.Null(clock.Problem);
+        Assert.Equal(0, Advance(minutes: 120, errorDays: 3));
+        Assert.Equal(0, Advance(minutes: 59, errorDays: 5));
+        Assert.Equal(0, Advance(minutes: 59, errorDays: 5));
+        Assert.Equal(5, Advance(minutes: 1, errorDays: 5));
+        Assert.Null(clock.Problem);
+
+        // This returns the error of the time for expiry, in days.
+        double Advance(int minutes, int errorDays)
+        {
+            time.Elapsed += TimeSpan.FromMinutes(minutes);
+            time.Wall = (Now + time.Elapsed).AddDays(errorDays);
+            clock.Update([time.Wall]);
+            return (DateTimeOffset.FromUnixTimeMilliseconds(clock.ExpiryTimeMs) - Now - time.Elapsed).TotalDays;
+        }
+    }
+
     private sealed class FakeClock : TimeProvider
     {
         public DateTimeOffset Wall { get; set; }
 
+        public TimeSpan Elapsed { get; set; }
+
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
         public override DateTimeOffset GetUtcNow() => Wall;
 
-        public override long GetTimestamp() => 0;
+        public override long GetTimestamp() => Elapsed.Ticks;
     }
 }

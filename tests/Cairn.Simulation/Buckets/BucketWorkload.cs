@@ -61,6 +61,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             ShardWeight = (int)random.NextInRange(1_200, 5_000),
             InlineBytes = 16,
             InlineParts = 1,
+            SliceEntries = 3,
             PieceBytes = 64,
             LargeBuffers = 0,
             GarbageDelay = TimeSpan.FromSeconds(1),

@@ -76,7 +76,7 @@ public enum OperationType
     [JsonStringEnumMemberName("backup-verify")]
     BackupVerify,
 
-    /// <summary>Collects the S3 gateways' garbage, and applies lifecycle rules.</summary>
+    /// <summary>Collects the S3 gateways' garbage, or applies lifecycle rules, in a share of the buckets.</summary>
     [JsonStringEnumMemberName("s3-maintenance")]
     S3Maintenance,
 

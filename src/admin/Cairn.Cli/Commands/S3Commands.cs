@@ -63,6 +63,7 @@ internal static class S3Commands
             BucketCopyCommands.Create(),
             DefineUsage(),
             DefineUploads(),
+            S3GarbageCommands.Create(),
             DefineRepair(),
             DefineRevoke(),
             DefineReview(),

@@ -76,6 +76,8 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(RemoveResultView))]
 [JsonSerializable(typeof(RestoreResultView))]
 [JsonSerializable(typeof(S3Credentials))]
+[JsonSerializable(typeof(S3GarbageResult))]
+[JsonSerializable(typeof(IReadOnlyList<S3GarbageStatus>))]
 [JsonSerializable(typeof(S3Quota))]
 [JsonSerializable(typeof(S3Setup))]
 [JsonSerializable(typeof(SafetyCheck))]

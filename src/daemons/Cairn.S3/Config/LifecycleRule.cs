@@ -73,6 +73,8 @@ internal sealed class LifecycleRule
     public bool ExpiresVersions =>
         _removesMarkers || _expirationDays is not null || _expirationDateMs is not null || _noncurrentDays is not null;
 
+    public bool AbortsUploads => _abortUploadDays is not null;
+
     /// <returns>The rules that are enabled.</returns>
     public static LifecycleRule[] ParseAll(XElement configuration)
     {

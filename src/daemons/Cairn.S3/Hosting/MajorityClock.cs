@@ -12,20 +12,40 @@ internal sealed class MajorityClock(TimeProvider time)
     /// <summary>A host's clock that is further off than this is reported as a problem.</summary>
     private const long MaxHealthySkewMs = 60_000;
 
+    /// <summary>A jump forward counts for expiry only after it has lasted this long.</summary>
+    private const long JumpDelayMs = TimeSpan.MillisecondsPerHour;
+
     private readonly long _started = time.GetTimestamp();
 
     /// <summary>The agreed time at which this clock was created, or 0 until the first update.</summary>
     private long _offsetMs;
 
+    /// <summary>The same offset, without a recent jump forward.</summary>
+    private long _expiryOffsetMs;
+
+    /// <summary>The value of <see cref="ElapsedMs"/> at the last jump. Only updates use it, and they do not overlap.</summary>
+    private long _jumpedAtMs;
+
     public bool IsSet => Volatile.Read(ref _offsetMs) != 0;
 
     public long NowMs => Volatile.Read(ref _offsetMs) + ElapsedMs;
 
-    /// <summary>A description of what is wrong with the host's clock, or null if it is close enough.</summary>
+    /// <summary>
+    /// The time for lifecycle rules. If a majority of the clocks jumps forward, as the only clock of a single host can,
+    /// it ignores that for an hour, so that a clock that is corrected meanwhile expires nothing early.
+    /// </summary>
+    public long ExpiryTimeMs => Volatile.Read(ref _expiryOffsetMs) + ElapsedMs;
+
+    /// <summary>A description of what is wrong with the host's clock or the cluster's, or null.</summary>
     public string? Problem
     {
         get
         {
+            if (NowMs - ExpiryTimeMs > MaxHealthySkewMs)
+            {
+                return $"the cluster's time has jumped from {FormatIsoTime(ExpiryTimeMs)} to {FormatIsoTime(NowMs)}; "
+                    + "if that is wrong, correct it within an hour, after which lifecycle rules use it";
+            }
             if (Math.Abs(HostMs - NowMs) <= MaxHealthySkewMs)
             {
                 return null;
@@ -60,7 +80,9 @@ internal sealed class MajorityClock(TimeProvider time)
 
         // A monitor's reply takes time, so the host's clock is preferred if it is close to the median.
         long agreedMs = Math.Abs(medianMs - hostMs) <= ToleranceMs ? hostMs : medianMs;
-        Volatile.Write(ref _offsetMs, agreedMs - ElapsedMs);
+        long offsetMs = agreedMs - ElapsedMs;
+        UpdateExpiryOffset(offsetMs);
+        Volatile.Write(ref _offsetMs, offsetMs);
     }
 
     /// <summary>
@@ -75,4 +97,18 @@ internal sealed class MajorityClock(TimeProvider time)
     }
 
     private static long GetLowerMedian(long[] sorted) => sorted[(sorted.Length - 1) / 2];
+
+    private void UpdateExpiryOffset(long offsetMs)
+    {
+        if (offsetMs - _offsetMs > MaxHealthySkewMs)
+        {
+            _jumpedAtMs = ElapsedMs;
+        }
+
+        bool isAhead = IsSet && offsetMs - _expiryOffsetMs > MaxHealthySkewMs;
+        if (!isAhead || ElapsedMs - _jumpedAtMs >= JumpDelayMs)
+        {
+            Volatile.Write(ref _expiryOffsetMs, offsetMs);
+        }
+    }
 }

@@ -13,6 +13,7 @@ using Cairn.Hosting;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Stats;
 using Cairn.Metrics;
+using Cairn.S3.Maintenance;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -144,7 +145,7 @@ internal static class S3CommandLine
 
         // Expiry cannot be undone, so it uses the time on which most monitors and this host agree.
         MajorityClock clock = new(time);
-        TimeSpan maintenanceInterval = S3MaintenanceLoop.GetInterval(garbageDelay, day);
+        TimeSpan maintenanceInterval = MaintenanceSettings.GetInterval(garbageDelay, day);
         ProblemReporter problems = new(Connect, maintenanceInterval, time, logger);
         BucketOptions options = new()
         {
@@ -157,6 +158,9 @@ internal static class S3CommandLine
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
         await SetClockAsync(clock, Connect, time, logger, stopping);
+        MaintenanceSettings maintenanceSettings = new(store, options, () => clock.ExpiryTimeMs, time, logger);
+        BacklogReporter backlog = new(maintenanceSettings);
+        metrics.Backlog = backlog;
 
         // The service key unseals the secrets of access keys. It is fetched before the first request, so that
         // authentication never depends on a quorum.
@@ -176,11 +180,11 @@ internal static class S3CommandLine
         service.Register(Describe(server, problems, metrics));
 
         MonitorOperationChannel operations = MonitorOperationChannel.For(client);
-        S3MaintenanceLoop maintenance = new(store, operations, options, (long)day.TotalMilliseconds, logger);
+        using S3MaintenanceLoop maintenance = new(maintenanceSettings, operations, backlog);
         await host.WaitUntilStoppedAsync(
             server.WaitForShutdownAsync(stopping),
             problems.RunAsync(
-                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, masterKeys, stopping),
+                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, masterKeys, backlog, stopping),
                 stopping
             ),
             maintenance.RunAsync(keyring, stopping)
@@ -202,18 +206,19 @@ internal static class S3CommandLine
     }
 
     /// <summary>Refreshes the clock and the master keys from the monitors.</summary>
-    /// <returns>The problem of the clock, which is null if there is none.</returns>
+    /// <returns>The problem of the clock, which is null if there is none, and the overdue maintenance.</returns>
     private static async Task<string?[]> RefreshAndFindProblemsAsync(
         ServiceClient monitors,
         MajorityClock clock,
         MasterKeys keys,
+        BacklogReporter backlog,
         CancellationToken stopping
     )
     {
         IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
         clock.Update(monitorTimes);
         await keys.RefreshAsync(monitors.Secrets, stopping);
-        return [clock.Problem];
+        return [clock.Problem, .. backlog.ListProblems()];
     }
 
     /// <summary>

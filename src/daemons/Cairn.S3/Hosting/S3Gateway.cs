@@ -240,6 +240,11 @@ internal sealed class S3Gateway(
     /// </summary>
     private void ReportFailure(Exception cause, S3Exception failure, string requestId)
     {
+        if (cause is NoSpaceException)
+        {
+            store.Shortage.Report();
+        }
+
         if (cause is S3Exception || !IsServerError(failure))
         {
             return;

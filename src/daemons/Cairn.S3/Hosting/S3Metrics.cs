@@ -1,4 +1,5 @@
 using Cairn.Metrics;
+using Cairn.S3.Maintenance;
 
 namespace Cairn.S3.Hosting;
 
@@ -31,6 +32,9 @@ internal sealed class S3Metrics
     private long _failed;
     private long _maintenanceErrors;
 
+    /// <summary>Supplies the backlog of maintenance, once the gateway has connected to the cluster.</summary>
+    public BacklogReporter? Backlog { get; set; }
+
     public void Start() => Interlocked.Increment(ref _started);
 
     public void CountDeferred() => Interlocked.Increment(ref _maintenanceErrors);
@@ -58,6 +62,7 @@ internal sealed class S3Metrics
     /// <summary>Adds the totals of all requests, and those of each kind of operation, to a page of metrics.</summary>
     public void AddTo(MetricPage page)
     {
+        Backlog?.AddTo(page);
         lock (_operations)
         {
             const string FailedHelp = "Requests that failed in the gateway or the cluster, or were aborted.";

@@ -246,6 +246,7 @@ public static class VersionRules
         }
 
         GarbageRecord garbage = new() { Content = content, SinceMs = nowMs };
+        garbage.PartsBytes = content.Manifest is null ? 0 : bytes;
         entries.Set(Space.Garbage, first.Id, new IndexEntry { Garbage = garbage });
         entries.Discarded.Add(new KeyTransaction.DiscardedData(first.Id, garbage, bytes));
     }
