@@ -1,6 +1,7 @@
 using System.Text;
 using System.Xml.Linq;
 using Cairn.Buckets;
+using Cairn.Buckets.Policies;
 using Cairn.Buckets.Records;
 using Cairn.Fuzz.Inputs;
 using Cairn.S3.Config;
@@ -16,7 +17,7 @@ internal sealed class S3DocumentTarget : FuzzTarget
 {
     private const string Owner = "owner";
     private const string Acl = "acl";
-    private const string Policy = "policy";
+    private const string PolicyDocument = "policy";
     private const long NowMs = 1_700_000_000_000;
 
     private static readonly (string Name, string Text)[] Seeds =
@@ -78,7 +79,7 @@ internal sealed class S3DocumentTarget : FuzzTarget
             "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>"
         ),
         (
-            Policy,
+            PolicyDocument,
             """
             {"Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:Get*","Resource":"arn:aws:s3:::b/${aws:username}/*"},
             {"Effect":"Deny","Principal":{"AWS":["arn:aws:iam:::user/bob"]},"NotAction":"s3:ListBucket","Resource":"*",
@@ -86,7 +87,7 @@ internal sealed class S3DocumentTarget : FuzzTarget
             """
         ),
         (
-            Policy,
+            PolicyDocument,
             """
             {"Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":true},
             "DateLessThan":{"aws:CurrentTime":"2030-01-01T00:00:00Z"},"NumericLessThanIfExists":{"aws:EpochTime":5}}}}
@@ -116,7 +117,7 @@ internal sealed class S3DocumentTarget : FuzzTarget
 
     public override string Name => "s3-documents";
 
-    public override string[] KeywordNamespaces => ["Cairn.S3.Config"];
+    public override string[] KeywordNamespaces => ["Cairn.S3.Config", "Cairn.Buckets.Policies"];
 
     public override IEnumerable<byte[]> CreateSeeds() =>
         Seeds.Select(static seed =>
@@ -165,12 +166,21 @@ internal sealed class S3DocumentTarget : FuzzTarget
         {
             string? root = BucketConfig.Kinds[name].Root;
             byte[] stored = root is null ? document : S3Xml.FormatXml(S3Xml.ParseXml(document, root));
-            BucketRecord bucket = new() { Owner = Owner, Versioning = Versioning.Enabled };
+            BucketRecord bucket = new()
+            {
+                Name = "b",
+                Owner = Owner,
+                Versioning = Versioning.Enabled,
+            };
             bucket.Documents[name] = Encoding.UTF8.GetString(stored);
 
-            BucketConfig config = new(bucket);
-            config.Policy?.RequireEnforceable();
-            return config;
+            BucketConfig.RequireValidChange(before: null, bucket);
+            if (name == PolicyDocument)
+            {
+                Policy.ParseLeniently(bucket.Documents[name], PolicyKind.Bucket, bucket.Name);
+            }
+
+            return new BucketConfig(bucket);
         }
         catch (S3Exception)
         {
@@ -182,8 +192,15 @@ internal sealed class S3DocumentTarget : FuzzTarget
     {
         foreach (string[] values in ConditionValues)
         {
-            config.Policy?.Evaluate(new PolicyRequest("bob", "GetObject", "b/bob/key", _ => values));
-            config.Policy?.Evaluate(new PolicyRequest(User: null, "ListBucket", "b", _ => values));
+            AccessRequest read = new(
+                Caller.ForUser("bob"),
+                PolicyActions.S3("GetObject"),
+                Arns.ForS3("b", "bob/key"),
+                _ => values
+            );
+            AccessRequest listing = new(Caller.Anonymous, PolicyActions.S3("ListBucket"), Arns.ForS3("b"), _ => values);
+            AccessEvaluator.Decide(read, config.Access);
+            AccessEvaluator.Decide(listing, config.Access);
         }
 
         foreach (CorsRule rule in config.Cors)

@@ -1,5 +1,4 @@
 using System.Text;
-using Cairn.S3.Api;
 using Cairn.S3.Config;
 using CsCheck;
 
@@ -47,11 +46,7 @@ public sealed class BucketConfigTests
         string resource,
         string address,
         bool isAllowed
-    ) =>
-        Assert.Equal(
-            isAllowed,
-            S3Authorizer.Decide(Parse("policy"), new(user, action, resource, _ => [address]), null, null)
-        );
+    ) => Assert.Equal(isAllowed, IsAllowed(Parse("policy"), user, action, resource, address));
 
     [Theory]
     [InlineData("aws:SourceIp", "aws:SourceVpc")]
@@ -159,12 +154,7 @@ public sealed class BucketConfigTests
             .Sample(
                 static document =>
                     Mutations.RunUnlessRefused(() =>
-                        S3Authorizer.Decide(
-                            Parse(document.name, document.text),
-                            new("bob", "GetObject", "b/x", static _ => ["1"]),
-                            null,
-                            null
-                        )
+                        IsAllowed(Parse(document.name, document.text), "bob", "GetObject", "b/x", "1")
                     ),
                 iter: iterations
             );
@@ -194,14 +184,54 @@ public sealed class BucketConfigTests
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, document.Length);
     }
 
-    private static BucketConfig Parse(string name, string? text = null) =>
-        new(
-            new()
-            {
-                Name = "b",
-                Owner = "owner",
-                Versioning = Versioning.Enabled,
-                Documents = { [name] = text ?? Documents[name] },
-            }
-        );
+    [Theory]
+    [InlineData("policy", "aws:SourceIp", "aws:NewKey")]
+    [InlineData("policy", "{", "[")]
+    [InlineData("lifecycle", "Days", "Weeks")]
+    [InlineData("cors", "GET", "BREW")]
+    [InlineData("object-lock", "Years", "Decades")]
+    [InlineData("tagging", "TagSet", "Tags")]
+    public void A_stored_document_that_is_invalid_does_not_lock_its_bucket(string name, string valid, string invalid)
+    {
+        BucketRecord stored = CreateRecord(name, Documents[name].Replace(valid, invalid));
+        BucketConfig config = new(stored);
+        BucketRecord changed = stored.Clone();
+        changed.Documents["ownershipControls"] =
+            "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>";
+
+        BucketConfig.RequireValidChange(stored, changed);
+
+        Assert.Equal([name], config.Problems.Keys);
+        Assert.True(IsAllowed(config, "owner", "GetObject", "b/x", "10.0.0.1"));
+        Assert.False(IsAllowed(config, "eve", "GetObject", "b/eve/x", "1.2.3.4"));
+    }
+
+    private static bool IsAllowed(BucketConfig config, string? user, string action, string resource, string value)
+    {
+        Caller caller = user is null ? Caller.Anonymous : Caller.ForUser(user);
+        AccessRequest request = new(caller, PolicyActions.S3(action), Arns.S3Prefix + resource, _ => [value]);
+        return AccessEvaluator.Decide(request, config.Access) == AccessDecision.Allowed;
+    }
+
+    private static BucketRecord CreateRecord(string name, string text) =>
+        new()
+        {
+            Name = "b",
+            Owner = "owner",
+            Versioning = Versioning.Enabled,
+            Documents = { [name] = text },
+        };
+
+    /// <summary>Validates a document as the gateway does before it stores it.</summary>
+    private static BucketConfig Parse(string name, string? text = null)
+    {
+        BucketRecord record = CreateRecord(name, text ?? Documents[name]);
+        if (name == "policy")
+        {
+            Policy.Parse(record.Documents[name], PolicyKind.Bucket, record.Name);
+        }
+
+        BucketConfig.RequireValidChange(before: null, record);
+        return new BucketConfig(record);
+    }
 }

@@ -56,8 +56,8 @@ public sealed class ConditionKeysTests
         S3Error? expected
     )
     {
-        BucketPolicy stored = new($"{{\"Statement\": {CreateStatement("Deny", action, "StringEquals", key)}}}");
-        var refusal = (S3Exception?)Record.Exception(stored.RequireEnforceable);
+        string json = $"{{\"Statement\": {CreateStatement("Deny", action, "StringEquals", key)}}}";
+        var refusal = (S3Exception?)Record.Exception(() => Policy.Parse(json, PolicyKind.Bucket, "b"));
         Assert.Equal(expected, refusal?.Error);
     }
 
@@ -69,9 +69,9 @@ public sealed class ConditionKeysTests
     public void A_new_policy_is_refused_if_a_principal_contains_a_wildcard(string principal, S3Error? expected)
     {
         string statement = $$"""{"Effect": "Deny", "Principal": "{{principal}}", "Action": "s3:*", "Resource": "*"}""";
-        BucketPolicy stored = new($"{{\"Statement\": {statement}}}");
+        string json = $"{{\"Statement\": {statement}}}";
 
-        var refusal = (S3Exception?)Record.Exception(stored.RequireEnforceable);
+        var refusal = (S3Exception?)Record.Exception(() => Policy.Parse(json, PolicyKind.Bucket, "b"));
 
         Assert.Equal(expected, refusal?.Error);
     }
@@ -85,9 +85,9 @@ public sealed class ConditionKeysTests
     {
         string statement =
             $$"""{"Effect": "Deny", "Principal": {"AWS": {{principals}} }, "Action": "s3:*", "Resource": "*"}""";
-        BucketPolicy stored = new($"{{\"Statement\": {statement}}}");
+        string json = $"{{\"Statement\": {statement}}}";
 
-        S3Exception refusal = Assert.Throws<S3Exception>(stored.RequireEnforceable);
+        S3Exception refusal = Assert.Throws<S3Exception>(() => Policy.Parse(json, PolicyKind.Bucket, "b"));
 
         Assert.Equal(S3Error.MalformedPolicy, refusal.Error);
     }
@@ -116,12 +116,12 @@ public sealed class ConditionKeysTests
         string deny = CreateStatement("Deny", "s3:PutObject*", "StringNotEquals", "s3:x-amz-meta-team");
         using S3Call call = CreateCall(AllowAll + deny, "x-amz-meta-team");
         call.Request.Headers["x-amz-tagging"] = "a=b";
+        call.Request.Headers["x-amz-acl"] = "private";
         Assert.False(S3Authorizer.IsAllowed(call, "PutObjectTagging"));
 
         ObjectRecord created = await ObjectAttributes.FromRequestAsync(call);
 
         Assert.Single(created.Tags);
-        Assert.True(S3Authorizer.IsAllowed(call, "PutObjectAcl"));
     }
 
     [Theory]

@@ -39,10 +39,6 @@ public sealed class S3Admin
     private const int DefaultMaxBuckets = 1000;
     private const int PageSize = 1000;
 
-    private const string AclsDisabled =
-        "<OwnershipControls xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"
-        + "<Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>";
-
     private const string AccessKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
     private const int AccessKeyLength = 20;
     private const string SecretKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -275,7 +271,7 @@ public sealed class S3Admin
         bucket.Documents.Remove("policy");
         bucket.Documents.Remove("lifecycle");
         bucket.Documents.Remove("cors");
-        bucket.Documents["ownershipControls"] = AclsDisabled;
+        BucketDefaults.DisableAcls(bucket);
     }
 
     private static S3BucketSettings DescribeSettings(BucketRecord bucket)

@@ -11,7 +11,7 @@ internal static class AttributeApi
 
     public static async Task GetAclAsync(S3Call call)
     {
-        ObjectRecord version = await GetAsync(call, "GetObjectAcl", AccessControlList.ReadAcl);
+        ObjectRecord version = await GetAsync(call, "GetObjectAcl");
         string owner = call.Config.GetOwner(version);
         bool areAclsDisabled = call.Config.Ownership == BucketConfig.OwnerEnforced;
         IList<Pair> grants = areAclsDisabled ? AccessControlList.CreatePrivate(owner) : version.Grants;
@@ -20,10 +20,10 @@ internal static class AttributeApi
 
     public static async Task PutAclAsync(S3Call call)
     {
-        ObjectRecord original = await call.GetObjectAsync("PutObjectAcl", AccessControlList.WriteAcl);
+        ObjectRecord original = await call.GetObjectAsync("PutObjectAcl");
         string owner = original.Owner;
         List<Pair> grants = await ReadAclAsync(call, owner);
-        await ModifyAsync(call, "PutObjectAcl", AccessControlList.WriteAcl, version =>
+        await ModifyAsync(call, "PutObjectAcl", version =>
         {
             Require(version.Owner == owner, SlowDown, "The object was replaced during the request.");
             version.Grants.Clear();
@@ -98,9 +98,7 @@ internal static class AttributeApi
         // The change is authorized when it is applied, and the conditions of a policy can test the new values.
         call.PolicyContext.Values["s3:object-lock-mode"] = mode;
         call.PolicyContext.Values["s3:object-lock-retain-until-date"] = FormatIsoTime(untilMs);
-        await ModifyAsync(call, "PutObjectRetention", permission: null, version =>
-            SetRetention(call, version, mode, untilMs)
-        );
+        await ModifyAsync(call, "PutObjectRetention", version => SetRetention(call, version, mode, untilMs));
     }
 
     public static async Task GetLegalHoldAsync(S3Call call)
@@ -119,7 +117,7 @@ internal static class AttributeApi
         bool isOn = status == "ON";
 
         call.PolicyContext.Values["s3:object-lock-legal-hold"] = status;
-        await ModifyAsync(call, "PutObjectLegalHold", permission: null, version => version.LegalHold = isOn);
+        await ModifyAsync(call, "PutObjectLegalHold", version => version.LegalHold = isOn);
     }
 
     /// <summary>Serves GetObjectAttributes, which returns the attributes that x-amz-object-attributes lists.</summary>
@@ -127,9 +125,9 @@ internal static class AttributeApi
     {
         // GetAsync requires permission to read the object. The GetObjectAttributes action needs no permission of its
         // own, but a policy can still deny it.
-        ObjectRecord version = await GetAsync(call, "GetObject", AccessControlList.Read);
+        ObjectRecord version = await GetAsync(call, "GetObject");
         string action = call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes";
-        S3Authorizer.RequireNotDenied(call, action);
+        S3Authorizer.RequireNotDenied(call, action, version);
 
         // This call only verifies that the caller has the right encryption key, if the object needs one.
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
@@ -237,16 +235,16 @@ internal static class AttributeApi
     /// <summary>
     /// Authorizes an action on the version that the request names, and reports its ID in the response.
     /// </summary>
-    private static async Task<ObjectRecord> GetAsync(S3Call call, string action, string? permission = null)
+    private static async Task<ObjectRecord> GetAsync(S3Call call, string action)
     {
-        ObjectRecord version = await call.GetObjectAsync(action, permission);
+        ObjectRecord version = await call.GetObjectAsync(action);
         call.Response.SetVersion(version);
         return version;
     }
 
     private static Task SetTagsAsync(S3Call call, string action)
     {
-        return ModifyAsync(call, action, permission: null, version =>
+        return ModifyAsync(call, action, version =>
         {
             version.Tags.Clear();
             version.Tags.Add(call.PolicyContext.NewTags);
@@ -254,7 +252,7 @@ internal static class AttributeApi
     }
 
     /// <summary>Authorizes a change against the very version that it is applied to.</summary>
-    private static async Task ModifyAsync(S3Call call, string action, string? permission, Action<ObjectRecord> change)
+    private static async Task ModifyAsync(S3Call call, string action, Action<ObjectRecord> change)
     {
         ObjectRecord modified = await call.Bucket.ModifyAsync(call.Key, call.VersionId, AuthorizeAndChange, call.Token);
         call.Response.SetVersion(modified);
@@ -267,8 +265,7 @@ internal static class AttributeApi
                 call.Key,
                 call.VersionId,
                 found,
-                action,
-                permission
+                action
             );
             change(version);
         }

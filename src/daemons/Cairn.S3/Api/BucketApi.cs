@@ -16,23 +16,36 @@ internal static class BucketApi
     private const int MaxOriginLength = 512;
     private const int MaxCorsHeaders = 64;
 
-    /// <summary>Serves CreateBucket. Any authenticated user may create a bucket, and becomes its owner.</summary>
+    /// <summary>Serves CreateBucket. The caller's user becomes the owner.</summary>
     public static async Task CreateAsync(S3Call call)
     {
-        string user = S3Authorizer.RequireUser(call, "An anonymous request cannot create a bucket.");
+        string? owner = call.Caller.BucketOwner;
+        Require(owner is not null, AccessDenied, "Only a user, or a role that has an owner, can create a bucket.");
         string name = call.Request.Bucket;
         BucketNames.Validate(name);
 
-        List<Pair> requested = AccessControlList.FromHeaders(call.Request, owner: user, bucketOwner: user)
-            ?? AccessControlList.CreatePrivate(user);
-        List<Pair> grants = await S3Users.ResolveGrantsAsync(call, requested);
-        BucketRecord bucket = new() { Name = name, Owner = user };
-        bucket.Grants.Add(grants);
+        List<Pair>? requestedAcl = AccessControlList.FromHeaders(call.Request, owner, bucketOwner: owner);
+        CreationOptions options = GetOptions(call.Request) | AccessControlList.Classify(requestedAcl, owner);
+        S3Authorizer.AuthorizeCreation(call, config: null, "CreateBucket", options);
+
+        List<Pair> grants = await S3Users.ResolveGrantsAsync(
+            call,
+            requestedAcl ?? AccessControlList.CreatePrivate(owner)
+        );
+        BucketRecord requested = new() { Name = name, Owner = owner };
+        requested.Grants.Add(grants);
 
         byte[] document = await call.Body.ReadDocumentAsync();
-        ApplyLocation(bucket, document);
-        ApplyCreationHeaders(bucket, call.Request);
-        Validate(bucket);
+        ApplyLocation(requested, document);
+        ApplyCreationHeaders(requested, call.Request);
+
+        BucketRecord bucket = requested.Clone();
+        if (!options.HasFlag(CreationOptions.Ownership) && !call.Gateway.HasLegacyDefaults)
+        {
+            BucketDefaults.DisableAcls(bucket);
+        }
+
+        BucketConfig.RequireValidChange(before: null, bucket);
 
         try
         {
@@ -41,7 +54,7 @@ internal static class BucketApi
         catch (S3Exception e) when (e.Error == BucketAlreadyOwnedByYou)
         {
             // As in us-east-1, repeating the request succeeds, but only if the bucket is what was asked for.
-            await RequireExistingMatchesAsync(call, bucket);
+            await RequireExistingMatchesAsync(call, requested);
         }
 
         call.Response.SetHeader("location", $"/{name}");
@@ -49,7 +62,7 @@ internal static class BucketApi
 
     public static Task HeadAsync(S3Call call)
     {
-        S3Authorizer.Authorize(call, "ListBucket", AccessControlList.Read);
+        S3Authorizer.Authorize(call, "ListBucket");
         string region = call.Config.Record.Documents.GetValueOrDefault(Location, "us-east-1");
         call.Response.SetHeader("x-amz-bucket-region", Uri.EscapeDataString(region));
         return Task.CompletedTask;
@@ -78,13 +91,13 @@ internal static class BucketApi
 
     public static Task GetAclAsync(S3Call call)
     {
-        S3Authorizer.Authorize(call, "GetBucketAcl", AccessControlList.ReadAcl);
+        S3Authorizer.Authorize(call, "GetBucketAcl");
         return AttributeApi.WriteAclAsync(call, call.Config.Record.Owner, call.Config.Record.Grants);
     }
 
     public static async Task PutAclAsync(S3Call call)
     {
-        S3Authorizer.Authorize(call, "PutBucketAcl", AccessControlList.WriteAcl);
+        S3Authorizer.Authorize(call, "PutBucketAcl");
         List<Pair> grants = await AttributeApi.ReadAclAsync(call, call.Config.Record.Owner);
         await UpdateAsync(call, bucket =>
         {
@@ -217,8 +230,7 @@ internal static class BucketApi
                 break;
 
             case "policy":
-                BucketPolicy policy = new(Encoding.UTF8.GetString(document));
-                policy.RequireEnforceable();
+                await ValidatePolicyAsync(call, Encoding.UTF8.GetString(document));
                 break;
 
             case "encryption":
@@ -227,6 +239,43 @@ internal static class BucketApi
                 await call.Gateway.MasterKeys.GetCurrentAsync(call.View, call.Token);
                 break;
         }
+    }
+
+    /// <summary>Refuses a policy with a statement that can never apply, such as one for an unknown user.</summary>
+    private static async Task ValidatePolicyAsync(S3Call call, string json)
+    {
+        bool isLenient = call.Gateway.HasLegacyDefaults;
+        string bucket = call.Config.Record.Name;
+        Policy policy = isLenient
+            ? Policy.ParseLeniently(json, PolicyKind.Bucket, bucket)
+            : Policy.Parse(json, PolicyKind.Bucket, bucket);
+
+        IEnumerable<string> principals = policy
+            .ListPrincipals()
+            .Where(principal => !principal.IsAllow || !isLenient)
+            .Select(static principal => principal.Name);
+        foreach (string name in principals.Distinct())
+        {
+            bool exists = await S3Users.ExistsAsync(call, name);
+            Require(exists, MalformedPolicy, $"The principal {name} does not exist.");
+        }
+    }
+
+    /// <summary>Returns what the headers of CreateBucket ask for besides an ACL.</summary>
+    private static CreationOptions GetOptions(S3Request request)
+    {
+        CreationOptions options = CreationOptions.None;
+        if (request["x-amz-object-ownership"] is not null)
+        {
+            options |= CreationOptions.Ownership;
+        }
+
+        if (ObjectAttributes.ParseFlag(request, "x-amz-bucket-object-lock-enabled"))
+        {
+            options |= CreationOptions.ObjectLock;
+        }
+
+        return options;
     }
 
     /// <summary>
@@ -364,9 +413,6 @@ internal static class BucketApi
         }
     }
 
-    /// <summary>Refuses a configuration that is invalid as a whole. Parsing it is what validates it.</summary>
-    private static void Validate(BucketRecord bucket) => _ = new BucketConfig(bucket);
-
     private static void SetDocument(BucketRecord bucket, string name, XElement xml) =>
         bucket.Documents[name] = Encoding.UTF8.GetString(FormatXml(xml));
 
@@ -377,8 +423,9 @@ internal static class BucketApi
 
         void ChangeAndValidate(BucketRecord bucket)
         {
+            BucketRecord before = bucket.Clone();
             change(bucket);
-            Validate(bucket);
+            BucketConfig.RequireValidChange(before, bucket);
         }
     }
 }

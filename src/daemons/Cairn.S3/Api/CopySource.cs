@@ -46,20 +46,12 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
 
         // If nothing is found, AuthorizeObject throws an error that reveals only what the caller may know.
         ObjectRecord? found = await bucket.FindAsync(key, versionId, call.Token);
-        ObjectRecord version = S3Authorizer.AuthorizeObject(
-            call,
-            config,
-            key,
-            versionId,
-            found,
-            action: "GetObject",
-            permission: AccessControlList.Read
-        );
+        ObjectRecord version = S3Authorizer.AuthorizeObject(call, config, key, versionId, found, action: "GetObject");
 
         // If the copy inherits tags, the caller must be allowed to read those too. No ACL permission grants that.
         if (CopiesTags(call.Request) && version.Tags.Count > 0)
         {
-            S3Authorizer.AuthorizeObject(call, config, key, versionId, version, "GetObjectTagging", permission: null);
+            S3Authorizer.AuthorizeObject(call, config, key, versionId, version, "GetObjectTagging");
         }
 
         // The version is recorded so that missing data can later be recognized as a concurrent deletion.

@@ -16,7 +16,7 @@ internal static class ListingApi
     /// <summary>Serves ListBuckets, which returns one page of the buckets that the caller owns.</summary>
     public static async Task ListBucketsAsync(S3Call call)
     {
-        string user = S3Authorizer.RequireUser(call, "An anonymous request cannot list buckets.");
+        string user = S3Authorizer.AuthorizeListingOfBuckets(call);
         int max = Math.Max(call.Request.GetLimit("max-buckets", MaxBuckets), 1);
         string prefix = GetText(call, "prefix");
         string after = ParseToken(call);

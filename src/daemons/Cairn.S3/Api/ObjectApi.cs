@@ -22,7 +22,7 @@ internal static class ObjectApi
     public static async Task GetAsync(S3Call call)
     {
         S3Request request = call.Request;
-        ObjectRecord version = await call.GetObjectAsync("GetObject", AccessControlList.Read);
+        ObjectRecord version = await call.GetObjectAsync("GetObject");
 
         // The version is recorded so that missing data can later be recognized as a concurrent deletion.
         call.Source = new S3Call.SourceVersion(call.Bucket, call.Key, version.Id);
@@ -137,12 +137,7 @@ internal static class ObjectApi
     /// <summary>Serves DeleteObjects. Each entry of the request succeeds or fails on its own.</summary>
     public static async Task DeleteManyAsync(S3Call call)
     {
-        // Only a bucket policy can grant access key by key. Without one, a caller that may not write to the bucket is
-        // refused before the document takes memory.
-        if (call.Config.Policy is null)
-        {
-            S3Authorizer.Authorize(call, "DeleteObject", AccessControlList.Write);
-        }
+        S3Authorizer.AuthorizeAnyDeletion(call);
 
         XElement xml = await call.Body.ReadXmlAsync("Delete", MaxDeleteDocumentBytes);
         xml.Allow("Object", "Quiet");
@@ -448,13 +443,13 @@ internal static class ObjectApi
     private static void SetObjectLockHeaders(S3Call call, ObjectRecord version)
     {
         // The retention and the legal hold are shown only to a caller that could also request them separately.
-        if (version.RetentionMode != "" && S3Authorizer.IsAllowed(call, "GetObjectRetention"))
+        if (version.RetentionMode != "" && S3Authorizer.IsAllowed(call, "GetObjectRetention", version))
         {
             call.Response.SetHeader("x-amz-object-lock-mode", version.RetentionMode);
             call.Response.SetHeader("x-amz-object-lock-retain-until-date", FormatIsoTime(version.RetainUntilMs));
         }
 
-        if (version.HasLegalHold && S3Authorizer.IsAllowed(call, "GetObjectLegalHold"))
+        if (version.HasLegalHold && S3Authorizer.IsAllowed(call, "GetObjectLegalHold", version))
         {
             call.Response.SetHeader("x-amz-object-lock-legal-hold", version.LegalHold ? "ON" : "OFF");
         }

@@ -39,25 +39,22 @@ internal static class ObjectAttributes
             call.PolicyContext.NewTags = TagSet.FromHeader(tagging);
         }
 
-        call.PolicyContext.IsUpload = true;
-        S3Authorizer.Authorize(call, "PutObject", AccessControlList.Write);
+        // An ACL (access control list) is optional. Without one, the object is private to its owner.
+        string owner = ChooseOwner(call);
+        List<Pair>? requestedAcl = AccessControlList.FromHeaders(request, owner, call.Config.Record.Owner);
+        CreationOptions options =
+            GetOptions(call) | AccessControlList.Classify(requestedAcl, owner, call.Config.Record.Owner);
+        S3Authorizer.AuthorizeCreation(call, call.Config, "PutObject", options);
+
         Require(
             request["x-amz-storage-class"] is null or StorageClass or "REDUCED_REDUNDANCY",
             InvalidStorageClass,
             $"The only storage class is {StorageClass}."
         );
-
-        // An ACL (access control list) is optional. Without one, the object is private to its owner.
-        string owner = ChooseOwner(call);
-        List<Pair>? requestedAcl = AccessControlList.FromHeaders(request, owner, call.Config.Record.Owner);
         if (requestedAcl is not null)
         {
             RequireAclSupported(call);
         }
-
-        // A caller that may write the object may also set its ACL and tags, unless a policy denies that. A public ACL
-        // is authorized separately.
-        S3Authorizer.AuthorizeAclAndTags(call, requestedAcl);
 
         ObjectRecord result = new() { Owner = owner };
         result.Tags.Add(call.PolicyContext.NewTags);
@@ -70,6 +67,14 @@ internal static class ObjectAttributes
 
         ApplyRetentionHeaders(call, result);
         ApplyLegalHoldHeader(call, result);
+
+        // Without the default retention, an object would silently lack its protection.
+        Require(
+            result.RetentionMode != "" || !call.Config.Problems.ContainsKey("object-lock"),
+            InvalidBucketState,
+            "The default retention of the bucket is unknown. Replace its object lock configuration."
+        );
+
         result.Encryption = await ObjectEncryption.ChooseAsync(call);
         return result;
     }
@@ -172,6 +177,29 @@ internal static class ObjectAttributes
     public static void RequireObjectLock(S3Call call) =>
         Require(call.Config.HasObjectLock, InvalidRequest, "The bucket does not have object lock.");
 
+    /// <summary>Returns what an upload asks for besides its data and its ACL.</summary>
+    private static CreationOptions GetOptions(S3Call call)
+    {
+        S3Request request = call.Request;
+        CreationOptions options = CreationOptions.None;
+        if (call.PolicyContext.NewTags.Length > 0)
+        {
+            options |= CreationOptions.Tags;
+        }
+
+        if (request["x-amz-object-lock-mode"] is not null || request["x-amz-object-lock-retain-until-date"] is not null)
+        {
+            options |= CreationOptions.Retention;
+        }
+
+        if (request["x-amz-object-lock-legal-hold"] is not null)
+        {
+            options |= CreationOptions.LegalHold;
+        }
+
+        return options;
+    }
+
     /// <summary>Returns the owner of a new object, according to the bucket's ownership controls.</summary>
     private static string ChooseOwner(S3Call call)
     {
@@ -182,12 +210,13 @@ internal static class ObjectAttributes
             BucketConfig.OwnerPreferred => call.Request["x-amz-acl"] == "bucket-owner-full-control",
             _ => false,
         };
-        if (belongsToBucketOwner)
+        // A caller without owner rights could do nothing with an object that it owned.
+        if (belongsToBucketOwner || !call.Caller.HasOwnerRights)
         {
             return bucketOwner;
         }
 
-        return call.User ?? bucketOwner;
+        return call.User!;
     }
 
     /// <summary>
@@ -201,7 +230,9 @@ internal static class ObjectAttributes
         }
 
         string? cannedAcl = call.Request["x-amz-acl"];
-        bool isPrivateToOwner = cannedAcl == "private" && call.User == call.Config.Record.Owner;
+        // A caller that an administrator has given policies is in the account of the bucket's owner, in terms of AWS.
+        bool actsForOwner = call.User == call.Config.Record.Owner || call.Caller.Policies.Count > 0;
+        bool isPrivateToOwner = cannedAcl == "private" && actsForOwner;
         Require(
             cannedAcl == "bucket-owner-full-control" || isPrivateToOwner,
             AccessControlListNotSupported,
@@ -282,7 +313,7 @@ internal static class ObjectAttributes
     private static bool IsValidHeaderName(string name) =>
         name.All(static c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c));
 
-    /// <summary>Authorizes the retention in the headers, if there is one, and applies it to a new object.</summary>
+    /// <summary>Applies the retention in the headers, if there is one, to a new object.</summary>
     private static void ApplyRetentionHeaders(S3Call call, ObjectRecord result)
     {
         string? mode = call.Request["x-amz-object-lock-mode"];
@@ -293,7 +324,6 @@ internal static class ObjectAttributes
         }
 
         RequireObjectLock(call);
-        S3Authorizer.Authorize(call, "PutObjectRetention");
         Require(
             mode is VersionRules.Governance or VersionRules.Compliance,
             InvalidArgument,
@@ -309,7 +339,7 @@ internal static class ObjectAttributes
         );
     }
 
-    /// <summary>Authorizes the legal hold in the headers, if there is one, and applies it to a new object.</summary>
+    /// <summary>Applies the legal hold in the headers, if there is one, to a new object.</summary>
     private static void ApplyLegalHoldHeader(S3Call call, ObjectRecord result)
     {
         string? hold = call.Request["x-amz-object-lock-legal-hold"];
@@ -319,7 +349,6 @@ internal static class ObjectAttributes
         }
 
         RequireObjectLock(call);
-        S3Authorizer.Authorize(call, "PutObjectLegalHold");
         Require(hold is "ON" or "OFF", InvalidArgument, "A legal hold is ON or OFF.");
         result.LegalHold = hold == "ON";
     }

@@ -1,5 +1,7 @@
+using System.Security.Authentication;
 using Cairn.S3.Config;
 using Cairn.S3.Hosting;
+using Microsoft.AspNetCore.Connections.Features;
 
 namespace Cairn.S3.Api;
 
@@ -12,29 +14,40 @@ internal sealed class PolicyContext(S3Call call)
     /// <summary>Values of condition keys that do not come from the headers, by lowercase name.</summary>
     public Dictionary<string, string> Values { get; } = [];
 
-    /// <summary>Whether the actions that are authorized from now on are parts of an upload.</summary>
-    public bool IsUpload { get; set; }
-
     /// <summary>The tags that the request sets.</summary>
     public Pair[] NewTags { get; set; } = [];
 
     private bool IsCopy => Values.ContainsKey(ConditionKeys.CopySource);
 
     /// <summary>
-    /// Describes an action to a policy. The condition keys are looked up only when a statement needs them.
+    /// Describes an action to the evaluator. The condition keys are looked up only when a statement needs them.
     /// </summary>
-    public PolicyRequest CreateRequest(
-        BucketConfig config,
+    /// <param name="action">An action of S3 without its service, such as GetObject.</param>
+    /// <param name="key">Empty for an action on the bucket.</param>
+    public AccessRequest CreateRequest(
+        string bucket,
         string action,
         string key,
-        ObjectRecord? version,
+        ObjectRecord? version = null,
         string? versionId = null
     )
     {
-        string resource = key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}";
-        return new PolicyRequest(call.User, action, resource, LookUp) { IsUpload = IsUpload };
+        return new AccessRequest(call.Caller, PolicyActions.S3(action), Arns.ForS3(bucket, key), LookUp)
+        {
+            Version = version,
+        };
 
         string[] LookUp(string conditionKey) => GetValues(conditionKey, action, version, versionId);
+    }
+
+    /// <summary>Describes an action of IAM or STS to the evaluator.</summary>
+    /// <param name="action">With its service, such as iam:CreateUser.</param>
+    /// <param name="resource">An ARN without an account.</param>
+    public AccessRequest CreateRequest(Caller caller, string action, string resource)
+    {
+        return new AccessRequest(caller, PolicyActions.Get(action), resource, LookUp);
+
+        string[] LookUp(string conditionKey) => GetValues(conditionKey, action, version: null, versionId: null);
     }
 
     /// <summary>Looks up a condition key of a policy for one action of the request.</summary>
@@ -43,7 +56,8 @@ internal sealed class PolicyContext(S3Call call)
     {
         // In a key such as s3:RequestObjectTag/Team, the name of the tag after the slash is case-sensitive.
         string[] parts = conditionKey.Split('/', 2);
-        string name = parts[0].ToLowerInvariant();
+        bool namesTag = parts.Length == 2 && parts[0].EndsWith("Tag", StringComparison.OrdinalIgnoreCase);
+        string name = (namesTag ? parts[0] : conditionKey).ToLowerInvariant();
         if (name == "s3:requestobjecttagkeys")
         {
             return [.. NewTags.Select(static tag => tag.Name)];
@@ -90,7 +104,10 @@ internal sealed class PolicyContext(S3Call call)
             "aws:securetransport" => call.Http.Request.IsHttps ? "true" : "false",
             "aws:sourceip" => S3Gateway.GetClientAddress(call.Http),
             "aws:useragent" => call.Request["user-agent"],
-            "aws:userid" or "aws:username" => call.User,
+            "s3:authtype" => GetAuthType(),
+            "s3:signatureversion" => GetSignatureVersion(),
+            "s3:tlsversion" => GetTlsVersion(),
+            "s3:object-lock-remaining-retention-days" => GetRemainingRetentionDays(),
 
             // Anyone can send headers with these names, so only the fields of the verified signature count.
             "s3:x-amz-algorithm"
@@ -108,8 +125,55 @@ internal sealed class PolicyContext(S3Call call)
             "s3:if-none-match" => call.Request["if-none-match"] is "*" ? "*" : null,
             "s3:if-match" => GetSingleIfMatchTag(),
 
-            _ => GetHeaderValue(name),
+            _ => name.HasPrefix("s3:") ? GetHeaderValue(name) : null,
         };
+
+    private string? GetAuthType()
+    {
+        if (call.Authenticator.VerifiedSignature is null)
+        {
+            return null;
+        }
+
+        if (call.Request["authorization"] is not null)
+        {
+            return "REST-HEADER";
+        }
+
+        bool isPresigned =
+            call.Request.Query.ContainsKey("X-Amz-Algorithm") || call.Request.Query.ContainsKey("AWSAccessKeyId");
+        return isPresigned ? "REST-QUERY-STRING" : "POST";
+    }
+
+    private string? GetSignatureVersion() =>
+        call.Authenticator.VerifiedSignature switch
+        {
+            null => null,
+            SignatureV2 => "AWS",
+            _ => SignatureV4.Algorithm,
+        };
+
+    private string? GetTlsVersion() =>
+        call.Http.Features.Get<ITlsHandshakeFeature>()?.Protocol switch
+        {
+            SslProtocols.Tls12 => "1.2",
+            SslProtocols.Tls13 => "1.3",
+            _ => null,
+        };
+
+    /// <summary>Returns the days until the end of the retention that the request sets, rounded up.</summary>
+    private string? GetRemainingRetentionDays()
+    {
+        const string DateKey = "s3:object-lock-retain-until-date";
+        long? untilMs = TryParseIsoTime(Values.GetValueOrDefault(DateKey) ?? GetHeaderValue(DateKey));
+        if (untilMs is null)
+        {
+            return null;
+        }
+
+        long remainingMs = Math.Max(untilMs.Value - call.NowMs, 0);
+        return $"{(remainingMs + LifecycleRule.DayMs - 1) / LifecycleRule.DayMs}";
+    }
 
     /// <returns>Null if the If-Match header is missing, or has a wildcard or a list.</returns>
     private string? GetSingleIfMatchTag()

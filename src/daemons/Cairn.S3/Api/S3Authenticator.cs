@@ -10,8 +10,7 @@ namespace Cairn.S3.Api;
 /// </summary>
 internal sealed class S3Authenticator(S3Call call)
 {
-    /// <summary>Null if the request is anonymous.</summary>
-    public string? User { get; private set; }
+    public Caller Caller { get; private set; } = Caller.Anonymous;
 
     /// <summary>The key that the request was signed with, as it was stored at that time.</summary>
     public (string Id, AccessKeyRecord Record)? AccessKey { get; private set; }
@@ -44,7 +43,7 @@ internal sealed class S3Authenticator(S3Call call)
         VerifiedSignature = signature;
         Require(!user.IsSuspended, UserSuspended, "The user is suspended.");
 
-        User = user.Name;
+        Caller = Caller.ForUser(user.Name);
         AccessKey = (signature.AccessKey, key);
 
         // A POST form is authenticated after its bucket has been opened.

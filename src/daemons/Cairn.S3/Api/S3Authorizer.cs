@@ -4,113 +4,36 @@ using Cairn.S3.Config;
 namespace Cairn.S3.Api;
 
 /// <summary>
-/// Decides whether an S3 request is allowed. Each operation names its policy action, and the ACL permission that can
-/// take its place, in a call to this class. <see cref="Decide"/> then weighs the bucket's policy, the ownership and the
-/// ACL. The other methods choose the actions that an operation needs, and add the rules that are particular to it.
+/// Connects the operations to <see cref="AccessEvaluator"/>, which makes the decisions. Each operation names its action
+/// in a call to this class. The methods here choose the actions that an operation needs, and turn refusals into errors.
 /// </summary>
 /// <remarks>
-/// The user comes from <see cref="S3Authenticator"/>, and the values of condition keys from
+/// The caller comes from <see cref="S3Authenticator"/>, and the values of condition keys from
 /// <see cref="PolicyContext"/>. Two other mechanisms can still refuse a request that is allowed here: the signed
 /// <see cref="PostPolicy"/> of a form, and the object lock of a version.
 /// </remarks>
 internal static class S3Authorizer
 {
-    /// <summary>
-    /// Decides a request. A denial in the policy wins. Otherwise the policy, ownership or an ACL must allow it.
-    /// </summary>
-    /// <param name="permission">The permission in an ACL that allows the action, if any.</param>
-    /// <param name="version">The object whose owner and ACL apply, or null for those of the bucket.</param>
-    public static bool Decide(BucketConfig config, PolicyRequest request, string? permission, ObjectRecord? version)
-    {
-        bool isBucketOwner = request.User == config.Record.Owner;
+    /// <summary>Refuses the request unless the action is allowed on its bucket or on its key.</summary>
+    /// <param name="action">Without its service, such as PutObject.</param>
+    public static void Authorize(S3Call call, string action) =>
+        RequireAllowed(call, call.Config, Describe(call, action, call.Key));
 
-        // The owner can always repair the policy.
-        bool isPolicyRepair = isBucketOwner && request.Action.EndsWith("BucketPolicy", StringComparison.Ordinal);
-        if (isPolicyRepair)
-        {
-            return true;
-        }
+    /// <summary>Decides an action on the bucket or on the key of the request.</summary>
+    /// <param name="version">The version that the action is about, if it has been read.</param>
+    public static bool IsAllowed(S3Call call, string action, ObjectRecord? version = null) =>
+        Decide(call, call.Config, Describe(call, action, call.Key, version)) == AccessDecision.Allowed;
 
-        // The result is null if there is no policy, or if none of its statements applies.
-        bool? policyAllows = config.Policy?.Evaluate(request);
-        bool isDeniedByPolicy = policyAllows == false;
-        if (isDeniedByPolicy)
-        {
-            return false;
-        }
-
-        // If the bucket restricts its public policy, that policy allows nothing to anyone but the bucket's owner.
-        bool canPolicyAllowUser = isBucketOwner || !config.RestrictsPolicy;
-        if (policyAllows == true && canPolicyAllowUser)
-        {
-            return true;
-        }
-
-        return IsAllowedByOwnershipOrAcl(config, request, permission, version);
-    }
-
-    /// <summary>
-    /// Refuses the request unless the action is allowed on the bucket, or on a key regardless of its object.
-    /// </summary>
-    public static void Authorize(
-        S3Call call,
-        string action,
-        string? permission = null,
-        string? key = null,
-        string? versionId = null
-    )
-    {
-        if (!IsAllowed(call, action, permission, key, versionId))
-        {
-            throw CreateAccessDenied(action);
-        }
-    }
-
-    /// <summary>Decides an action on the bucket, or on a key regardless of its object.</summary>
-    /// <param name="permission">The permission in the bucket's ACL that allows the action, if any.</param>
-    /// <param name="key">Null for the key of the request.</param>
-    public static bool IsAllowed(
-        S3Call call,
-        string action,
-        string? permission = null,
-        string? key = null,
-        string? versionId = null
-    )
-    {
-        PolicyRequest asked = call.PolicyContext.CreateRequest(
-            call.Config,
-            action,
-            key ?? call.Key,
-            version: null,
-            versionId
-        );
-        return Decide(call.Config, asked, permission, version: null);
-    }
-
-    /// <summary>Refuses the request if the policy explicitly denies the action. Nothing has to allow it.</summary>
-    public static void RequireNotDenied(S3Call call, string action, string? key = null)
-    {
-        BucketPolicy? policy = call.Config.Policy;
-        if (policy is null)
-        {
-            return;
-        }
-
-        PolicyRequest asked = call.PolicyContext.CreateRequest(call.Config, action, key ?? call.Key, version: null);
-        if (policy.Evaluate(asked) == false)
-        {
-            throw CreateAccessDenied(action);
-        }
-    }
+    /// <summary>Refuses the request if the action is denied on its key. Nothing has to allow it.</summary>
+    /// <param name="version">The version that the action is about, if it has been read.</param>
+    public static void RequireNotDenied(S3Call call, string action, ObjectRecord? version = null) =>
+        RequireNotDenied(call, call.Config, Describe(call, action, call.Key, version));
 
     /// <summary>
     /// Authorizes an action on an object, and checks that it exists. Only those who may list the bucket learn that it
     /// does not.
     /// </summary>
     /// <param name="action">Such as GetObjectAcl. With a version ID, that becomes GetObjectVersionAcl.</param>
-    /// <param name="permission">
-    /// The permission in the object's ACL that allows it. If null, the owner of the bucket may do it instead.
-    /// </param>
     /// <returns>The given version, which is neither null nor a delete marker.</returns>
     public static ObjectRecord AuthorizeObject(
         S3Call call,
@@ -118,8 +41,7 @@ internal static class S3Authorizer
         string key,
         string? versionId,
         ObjectRecord? version,
-        string action,
-        string? permission
+        string action
     )
     {
         if (versionId is not null)
@@ -127,7 +49,7 @@ internal static class S3Authorizer
             action = GetVersionAction(action);
         }
 
-        PolicyRequest asked = call.PolicyContext.CreateRequest(config, action, key, version, versionId);
+        AccessRequest asked = call.PolicyContext.CreateRequest(config.Record.Name, action, key, version, versionId);
         if (version is null || version.IsDeleteMarker)
         {
             // The first call throws if the caller may not learn that the object is missing, and the second sets
@@ -137,13 +59,7 @@ internal static class S3Authorizer
             throw CreateMissingObject(versionId, deleteMarker: version);
         }
 
-        // If no ACL permission covers the action, the owner of the bucket counts instead of that of the object.
-        ObjectRecord? aclSource = permission is null ? null : version;
-        if (!Decide(config, asked, permission, aclSource))
-        {
-            throw CreateAccessDenied(action);
-        }
-
+        RequireAllowed(call, config, asked);
         return version;
     }
 
@@ -160,54 +76,94 @@ internal static class S3Authorizer
             }
         }
 
-        Authorize(call, action, AccessControlList.Read);
+        Authorize(call, action);
     }
 
-    /// <summary>
-    /// Authorizes the ACL and the tags of a new object. Setting them in the headers of an upload must not get around a
-    /// policy that denies the separate operations.
-    /// </summary>
-    /// <param name="grants">Null if the request does not set an ACL.</param>
-    public static void AuthorizeAclAndTags(S3Call call, List<Pair>? grants)
+    /// <summary>Authorizes the creation of an object or of a bucket, and the further actions that its headers need.</summary>
+    /// <param name="config">Null if a bucket is being created.</param>
+    public static void AuthorizeCreation(S3Call call, BucketConfig? config, string action, CreationOptions options)
     {
-        if (grants is not null)
+        AccessRequest main = call.PolicyContext.CreateRequest(call.Request.Bucket, action, call.Key);
+        RequireAllowed(call, config, main);
+        if (options == CreationOptions.None)
         {
-            RequireNotDenied(call, "PutObjectAcl");
+            return;
         }
 
-        if (call.PolicyContext.NewTags.Length > 0)
+        foreach (FurtherAction further in PolicyActions.GetFurtherActions(main.Action, options))
         {
-            RequireNotDenied(call, "PutObjectTagging");
+            AccessRequest asked = main with
+            {
+                Action = further.Action,
+                MainAction = main.Action,
+                Permission = further.Permission,
+            };
+            if (further.NeedsAllow)
+            {
+                RequireAllowed(call, config, asked);
+            }
+            else
+            {
+                RequireNotDenied(call, config, asked);
+            }
         }
+    }
 
-        if (grants is not null && grants.Any(AccessControlList.IsPublic))
+    /// <summary>Authorizes ListBuckets.</summary>
+    /// <returns>The name of the caller.</returns>
+    public static string AuthorizeListingOfBuckets(S3Call call)
+    {
+        string? name = call.User;
+        Require(name is not null, AccessDenied, "An anonymous request cannot list buckets.");
+        RequireAllowed(call, config: null, call.PolicyContext.CreateRequest(bucket: "*", "ListAllMyBuckets", key: ""));
+        return name;
+    }
+
+    /// <summary>Refuses DeleteObjects before its document is read, if no key could be deleted.</summary>
+    public static void AuthorizeAnyDeletion(S3Call call)
+    {
+        // Only a policy can decide key by key.
+        bool hasPolicy =
+            call.Config.Policy is not null || call.Caller.Policies.Count > 0 || call.Caller.Restrictions.Count > 0;
+        if (!hasPolicy)
         {
-            Authorize(call, "PutObjectAcl", AccessControlList.Write);
+            Authorize(call, "DeleteObject");
         }
     }
 
     /// <summary>Authorizes the deletion of a key, or of one of its versions.</summary>
     public static void AuthorizeDeletion(S3Call call, string key, string? versionId)
     {
-        // As in S3, an ACL does not let others destroy the history of a versioned bucket.
-        bool isHistory = versionId is not null && call.Config.Record.Versioning != Versioning.Unversioned;
-        if (isHistory)
+        BucketRecord bucket = call.Config.Record;
+        if (versionId is null)
         {
-            Authorize(call, "DeleteObjectVersion", permission: null, key, versionId);
+            RequireAllowed(call, call.Config, Describe(call, "DeleteObject", key));
             return;
         }
 
-        string action = versionId is null ? "DeleteObject" : "DeleteObjectVersion";
-        Authorize(call, action, AccessControlList.Write, key, versionId);
+        // As in S3, an ACL does not let others destroy the history of a versioned bucket.
+        AccessRequest asked = call.PolicyContext.CreateRequest(
+            bucket.Name,
+            "DeleteObjectVersion",
+            key,
+            version: null,
+            versionId
+        );
+        if (bucket.Versioning != Versioning.Unversioned)
+        {
+            RequireAllowed(call, call.Config, asked);
+            return;
+        }
 
-        // Without versioning, deleting the null version deletes the object, so a denial of that applies too.
-        RequireNotDenied(call, "DeleteObject", key);
+        // Without versioning, deleting the null version deletes the object, so the rules for that apply too.
+        RequireAllowed(call, call.Config, asked with { Permission = AclPermission.WriteBucket });
+        RequireNotDenied(call, call.Config, Describe(call, "DeleteObject", key));
     }
 
     /// <summary>Whether the request asks to bypass governance retention, and is allowed to.</summary>
     public static bool BypassesGovernance(S3Call call, string key) =>
         ObjectAttributes.ParseFlag(call.Request, "x-amz-bypass-governance-retention")
-        && IsAllowed(call, "BypassGovernanceRetention", key: key);
+        && Decide(call, call.Config, Describe(call, "BypassGovernanceRetention", key)) == AccessDecision.Allowed;
 
     /// <summary>
     /// Authorizes adding a part to an upload, or completing it. Conditions on encryption and tags are evaluated against
@@ -217,7 +173,7 @@ internal static class S3Authorizer
     public static void AuthorizeUploadWrite(S3Call call, UploadRecord? upload)
     {
         SupplyUploadToPolicies(call, upload);
-        Authorize(call, "PutObject", AccessControlList.Write);
+        Authorize(call, "PutObject");
         if (upload is null)
         {
             return;
@@ -233,9 +189,7 @@ internal static class S3Authorizer
     /// <param name="upload">Null if the upload does not exist. Anyone who could have started it may learn that.</param>
     public static void AuthorizeUploadAction(S3Call call, UploadRecord? upload, string action)
     {
-        bool isInitiator = upload is null
-            ? IsAllowed(call, "PutObject", AccessControlList.Write)
-            : upload.Initiator == call.User;
+        bool isInitiator = upload is null ? IsAllowed(call, "PutObject") : upload.Initiator == call.User;
         if (isInitiator)
         {
             RequireNotDenied(call, action);
@@ -244,15 +198,6 @@ internal static class S3Authorizer
         {
             Authorize(call, action);
         }
-    }
-
-    /// <summary>Authorizes an operation that involves no existing bucket, and that any user may therefore do.</summary>
-    /// <returns>The name of the user.</returns>
-    public static string RequireUser(S3Call call, string refusal)
-    {
-        string? user = call.User;
-        Require(user is not null, AccessDenied, refusal);
-        return user;
     }
 
     /// <summary>
@@ -299,35 +244,33 @@ internal static class S3Authorizer
         await current.RequireValidAsync(call.Authenticator.AccessKey, call.Token);
     }
 
-    /// <summary>
-    /// Decides a request that the policy neither allows nor denies. The owner of the object or the bucket may do
-    /// anything, and others depend on its ACL.
-    /// </summary>
-    private static bool IsAllowedByOwnershipOrAcl(
-        BucketConfig config,
-        PolicyRequest request,
-        string? permission,
-        ObjectRecord? version
-    )
+    private static AccessRequest Describe(S3Call call, string action, string key, ObjectRecord? version = null) =>
+        call.PolicyContext.CreateRequest(call.Config.Record.Name, action, key, version);
+
+    /// <param name="config">Null if the action is not on an existing bucket.</param>
+    private static AccessDecision Decide(S3Call call, BucketConfig? config, AccessRequest asked)
     {
-        string owner = version is null ? config.Record.Owner : config.GetOwner(version);
-        if (request.User == owner)
-        {
-            return true;
-        }
-
-        bool areAclsDisabled = config.Ownership == BucketConfig.OwnerEnforced;
-        if (permission is null || areAclsDisabled)
-        {
-            return false;
-        }
-
-        IEnumerable<Pair> grants = version?.Grants ?? config.Record.Grants;
-        return AccessControlList.Allows(grants, request.User, permission, config.IgnoresPublicAcls);
+        return config is null ? AccessEvaluator.Decide(asked) : AccessEvaluator.Decide(asked, config.Access);
     }
 
-    private static S3Exception CreateAccessDenied(string action) =>
-        new(AccessDenied, $"Access denied: s3:{action} is not allowed.");
+    private static void RequireAllowed(S3Call call, BucketConfig? config, AccessRequest asked)
+    {
+        if (Decide(call, config, asked) != AccessDecision.Allowed)
+        {
+            throw CreateAccessDenied(asked.Action);
+        }
+    }
+
+    private static void RequireNotDenied(S3Call call, BucketConfig? config, AccessRequest asked)
+    {
+        if (Decide(call, config, asked) == AccessDecision.Denied)
+        {
+            throw CreateAccessDenied(asked.Action);
+        }
+    }
+
+    private static S3Exception CreateAccessDenied(PolicyAction action) =>
+        new(AccessDenied, $"Access denied: {action.Name} is not allowed.");
 
     /// <summary>
     /// Returns the action that applies if the request names a version. Object lock has no separate ones.
@@ -360,12 +303,12 @@ internal static class S3Authorizer
     /// Refuses the request unless the caller may learn that an object does not exist. It may if it could list the
     /// bucket with the key as the prefix, and the policy does not deny what it has asked for.
     /// </summary>
-    private static void AuthorizeReportOfAbsence(S3Call call, BucketConfig config, string key, PolicyRequest asked)
+    private static void AuthorizeReportOfAbsence(S3Call call, BucketConfig config, string key, AccessRequest asked)
     {
         call.PolicyContext.Values["s3:prefix"] = key;
-        PolicyRequest listing = call.PolicyContext.CreateRequest(config, "ListBucket", key: "", version: null);
-        bool isDenied = config.Policy?.Evaluate(asked) == false;
-        if (isDenied || !Decide(config, listing, AccessControlList.Read, version: null))
+        AccessRequest listing = call.PolicyContext.CreateRequest(config.Record.Name, "ListBucket", key: "");
+        RequireNotDenied(call, config, asked);
+        if (Decide(call, config, listing) != AccessDecision.Allowed)
         {
             throw CreateAccessDenied(asked.Action);
         }

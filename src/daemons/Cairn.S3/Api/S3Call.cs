@@ -45,8 +45,10 @@ internal sealed class S3Call : IDisposable
 
     public long NowMs => Gateway.Store.NowMs;
 
-    /// <summary>Null if the request is anonymous.</summary>
-    public string? User => Authenticator.User;
+    public Caller Caller => Authenticator.Caller;
+
+    /// <inheritdoc cref="Caller.Name"/>
+    public string? User => Caller.Name;
 
     /// <summary>The bucket of the request. It is null until it has been opened, and if there is none to open.</summary>
     public Bucket Bucket { get; private set; } = null!;
@@ -80,7 +82,13 @@ internal sealed class S3Call : IDisposable
 
         Bucket bucket = Gateway.Store.Open(record, owner);
         bucket.AccessKey = Authenticator.AccessKey;
-        return (bucket, BucketConfig.Of(record));
+        BucketConfig config = BucketConfig.Of(record);
+        if (config.Problems.Count > 0)
+        {
+            Gateway.ReportInvalidDocuments(config);
+        }
+
+        return (bucket, config);
     }
 
     public async Task RunAsync(S3Operation operation)
@@ -100,12 +108,12 @@ internal sealed class S3Call : IDisposable
     }
 
     /// <summary>Finds the version that the request names, and authorizes an action on it.</summary>
-    public async Task<ObjectRecord> GetObjectAsync(string action, string? permission)
+    public async Task<ObjectRecord> GetObjectAsync(string action)
     {
         string key = Key;
         string? versionId = VersionId;
         ObjectRecord? version = await Bucket.FindAsync(key, versionId, Token);
-        return S3Authorizer.AuthorizeObject(this, Config, key, versionId, version, action, permission);
+        return S3Authorizer.AuthorizeObject(this, Config, key, versionId, version, action);
     }
 
     /// <summary>Waits until this request may use megabytes of memory. It keeps that right until it ends.</summary>

@@ -14,7 +14,8 @@ internal static class S3Users
 
         foreach (Pair grant in grants)
         {
-            if (!grant.IsGroup() && grant.Name != call.User)
+            bool isKnownUser = grant.Name == call.User || grant.Name == call.Config?.Record.Owner;
+            if (!grant.IsGroup() && !isKnownUser)
             {
                 grant.Name = await ResolveGranteeAsync(call, grant.Name);
 
@@ -25,6 +26,10 @@ internal static class S3Users
 
         return grants;
     }
+
+    /// <summary>Whether the principal of a policy, named as in <see cref="Caller.Principals"/>, exists.</summary>
+    public static async Task<bool> ExistsAsync(S3Call call, string principal) =>
+        await call.View.FindUserAsync(principal, call.Token) is not null;
 
     /// <summary>Returns a function that formats the ID and the display name of any of these users.</summary>
     public static async Task<Func<string, XElement[]>> DescribeAsync(S3Call call, IEnumerable<string> users)

@@ -1,3 +1,5 @@
+using static Cairn.Buckets.Policies.AclPermission;
+
 namespace Cairn.S3.Config;
 
 /// <summary>
@@ -7,16 +9,8 @@ namespace Cairn.S3.Config;
 /// <remarks>Source: Amazon S3 User Guide, "Access control list (ACL) overview".</remarks>
 internal static class AccessControlList
 {
-    public const string Read = "READ";
-    public const string Write = "WRITE";
-    public const string ReadAcl = "READ_ACP";
-    public const string WriteAcl = "WRITE_ACP";
-    public const string FullControl = "FULL_CONTROL";
     public const string EmailPrefix = "mailto:";
 
-    private const string GroupPrefix = "http://acs.amazonaws.com/groups/";
-    private const string AllUsers = GroupPrefix + "global/AllUsers";
-    private const string AuthenticatedUsers = GroupPrefix + "global/AuthenticatedUsers";
     private const int MaxGrants = 100;
 
     private static readonly string[] Permissions = [Read, Write, ReadAcl, WriteAcl, FullControl];
@@ -25,20 +19,17 @@ internal static class AccessControlList
 
     public static bool IsPublic(this Pair grant) => grant.Name is AllUsers or AuthenticatedUsers;
 
-    /// <summary>Whether any of the grants gives a permission to a user.</summary>
-    /// <param name="user">Null if the request is anonymous.</param>
-    public static bool Allows(IEnumerable<Pair> grants, string? user, string permission, bool ignorePublic)
+    /// <summary>Returns what an ACL in the headers of a request asks for, which is nothing if there is none.</summary>
+    /// <param name="owners">The users who have full control anyway.</param>
+    public static CreationOptions Classify(List<Pair>? grants, params string[] owners)
     {
-        foreach (Pair grant in grants)
+        if (grants is null)
         {
-            bool hasPermission = grant.Value == permission || grant.Value == FullControl;
-            if (hasPermission && IncludesUser(grant.Name, user, ignorePublic))
-            {
-                return true;
-            }
+            return CreationOptions.None;
         }
 
-        return false;
+        bool isPrivate = grants.TrueForAll(grant => owners.Contains(grant.Name));
+        return isPrivate ? CreationOptions.PrivateAcl : CreationOptions.SharedAcl;
     }
 
     public static List<Pair> CreatePrivate(string owner) => [Grant(owner, FullControl)];
@@ -101,21 +92,6 @@ internal static class AccessControlList
     }
 
     private static Pair Grant(string grantee, string permission) => new() { Name = grantee, Value = permission };
-
-    private static bool IncludesUser(string grantee, string? user, bool ignorePublic)
-    {
-        if (grantee == user)
-        {
-            return true;
-        }
-
-        if (ignorePublic)
-        {
-            return false;
-        }
-
-        return grantee == AllUsers || (grantee == AuthenticatedUsers && user is not null);
-    }
 
     /// <summary>Parses headers such as <c>x-amz-grant-read: id="alice", id="bob"</c>.</summary>
     private static List<Pair> ParseGrantHeaders(S3Request request)

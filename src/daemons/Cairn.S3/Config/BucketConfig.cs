@@ -12,6 +12,10 @@ internal sealed record DocumentKind(string? Root, string Action, S3Error NotFoun
 /// <summary>
 /// The parsed configuration of a bucket. Parsing is also what validates a document before it is stored.
 /// </summary>
+/// <remarks>
+/// Another release may have stored a document that this one cannot parse. That must not lock the bucket, so the safest
+/// setting takes its place until it is replaced, and it is listed in <see cref="Problems"/>.
+/// </remarks>
 internal sealed class BucketConfig
 {
     public const string OwnerEnforced = "BucketOwnerEnforced";
@@ -47,51 +51,41 @@ internal sealed class BucketConfig
 
     private static readonly ConditionalWeakTable<BucketRecord, BucketConfig> Parsed = [];
 
-    /// <summary>Parses all documents of a bucket, and throws if any is invalid or if they conflict.</summary>
+    private readonly Dictionary<string, S3Exception> _problems = [];
+
     public BucketConfig(BucketRecord record)
     {
         Record = record;
-        Policy = record.Documents.TryGetValue("policy", out string? json) ? new BucketPolicy(json) : null;
+        Policy = ReadPolicy();
+        Cors = Read("cors", CorsRule.ParseAll, ifMissing: [], ifInvalid: []);
+        Lifecycle = Read("lifecycle", LifecycleRule.ParseAll, ifMissing: [], ifInvalid: []);
+        Ownership = Read<string?>("ownershipControls", ParseOwnership, ifMissing: null, ifInvalid: OwnerEnforced);
+        IsEncrypted = Read("encryption", ParseEncryption, ifMissing: false, ifInvalid: true);
+        HasObjectLock = record.Documents.ContainsKey("object-lock");
+        DefaultRetention = Read("object-lock", ParseObjectLock, ifMissing: null, ifInvalid: null);
 
-        XElement? cors = ReadDocument("cors");
-        Cors = cors is null ? [] : CorsRule.ParseAll(cors);
+        // The tags of a bucket have no effect, so they are parsed only to validate them.
+        Read("tagging", static xml => TagSet.FromXml(xml, TagSet.MaxForBucket), ifMissing: [], ifInvalid: []);
 
-        XElement? lifecycle = ReadDocument("lifecycle");
-        Lifecycle = lifecycle is null ? [] : LifecycleRule.ParseAll(lifecycle);
-
-        Ownership = ParseOwnership(ReadDocument("ownershipControls"));
-
-        ValidateTags(ReadDocument("tagging"));
-
-        // Allow refuses any other child element. If the document is missing, all four settings are false.
-        XElement? block = ReadDocument("publicAccessBlock");
-        block?.Allow("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets");
-        BlocksPublicAcls = block.IsTrue("BlockPublicAcls");
-        IgnoresPublicAcls = block.IsTrue("IgnorePublicAcls");
-        BlocksPublicPolicy = block.IsTrue("BlockPublicPolicy");
-        RestrictsPolicy = block.IsTrue("RestrictPublicBuckets") && Policy?.IsPublic == true;
-
-        XElement? encryption = ReadDocument("encryption");
-        if (encryption is not null)
+        PublicAccessBlock block = Read("publicAccessBlock", ParseBlock, ifMissing: default, PublicAccessBlock.All);
+        BlocksPublicAcls = block.BlocksAcls;
+        BlocksPublicPolicy = block.BlocksPolicy;
+        Access = new BucketAccess(record.Owner, record.Grants, Policy)
         {
-            CheckEncryption(encryption);
-            IsEncrypted = true;
-        }
-
-        XElement? objectLock = ReadDocument("object-lock");
-        if (objectLock is not null)
-        {
-            XElement? retention = ValidateObjectLockAndFindRetention(objectLock);
-            HasObjectLock = true;
-            DefaultRetention = retention is null ? null : ParseRetention(retention);
-        }
-
-        RequireConsistent();
+            RestrictsPolicy = block.RestrictsPolicy && Policy?.IsPublic == true,
+            AreAclsDisabled = Ownership == OwnerEnforced,
+            IgnoresPublicAcls = block.IgnoresAcls,
+        };
     }
+
+    /// <summary>Why documents could not be parsed, by their names.</summary>
+    public IReadOnlyDictionary<string, S3Exception> Problems => _problems;
+
+    public BucketAccess Access { get; }
 
     public BucketRecord Record { get; }
 
-    public BucketPolicy? Policy { get; }
+    public Policy? Policy { get; }
 
     public CorsRule[] Cors { get; }
 
@@ -101,15 +95,7 @@ internal sealed class BucketConfig
 
     public bool BlocksPublicAcls { get; }
 
-    public bool IgnoresPublicAcls { get; }
-
     public bool BlocksPublicPolicy { get; }
-
-    /// <summary>
-    /// Whether the policy allows nothing to anyone but the owner, because it is public and RestrictPublicBuckets is
-    /// set.
-    /// </summary>
-    public bool RestrictsPolicy { get; }
 
     /// <summary>Whether objects are encrypted with SSE-S3 by default.</summary>
     public bool IsEncrypted { get; }
@@ -124,28 +110,55 @@ internal sealed class BucketConfig
 
     public string GetOwner(ObjectRecord version) => Ownership == OwnerEnforced ? Record.Owner : version.Owner;
 
-    /// <summary>Parses the tags of a bucket only to validate them, because they have no effect.</summary>
-    private static void ValidateTags(XElement? tagging)
+    /// <summary>
+    /// Refuses a change that makes a document invalid, or makes two settings conflict. What was wrong before is
+    /// tolerated, so that the documents can be replaced one at a time.
+    /// </summary>
+    /// <param name="before">Null for a new bucket.</param>
+    public static void RequireValidChange(BucketRecord? before, BucketRecord after)
     {
-        if (tagging is not null)
+        BucketConfig config = new(after);
+        foreach ((string name, S3Exception problem) in config.Problems)
         {
-            TagSet.FromXml(tagging, TagSet.MaxForBucket);
+            if (before?.Documents.GetValueOrDefault(name) != after.Documents[name])
+            {
+                throw problem;
+            }
+        }
+
+        S3Exception? conflict = config.FindConflict();
+        if (conflict is null)
+        {
+            return;
+        }
+
+        S3Exception? earlierConflict = before is null ? null : new BucketConfig(before).FindConflict();
+        if (earlierConflict?.Error != conflict.Error)
+        {
+            throw conflict;
         }
     }
 
-    /// <returns>The setting that decides who owns new objects, or null if the bucket has no such document.</returns>
-    private static string? ParseOwnership(XElement? controls)
+    private static PublicAccessBlock ParseBlock(XElement block)
     {
-        if (controls is null)
-        {
-            return null;
-        }
+        block.Allow("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets");
+        return new PublicAccessBlock(
+            BlocksAcls: block.IsTrue("BlockPublicAcls"),
+            IgnoresAcls: block.IsTrue("IgnorePublicAcls"),
+            BlocksPolicy: block.IsTrue("BlockPublicPolicy"),
+            RestrictsPolicy: block.IsTrue("RestrictPublicBuckets")
+        );
+    }
 
+    /// <returns>The setting that decides who owns new objects.</returns>
+    private static string ParseOwnership(XElement controls)
+    {
         XElement rule = controls.Allow("Rule").Get("Rule");
         return rule.GetChoice("ObjectOwnership", OwnerEnforced, OwnerPreferred, "ObjectWriter");
     }
 
-    private static void CheckEncryption(XElement configuration)
+    /// <returns>Whether new objects are encrypted, which they are with every valid document.</returns>
+    private static bool ParseEncryption(XElement configuration)
     {
         XElement rule = configuration.Allow("Rule").Get("Rule");
         rule.Allow("ApplyServerSideEncryptionByDefault", "BucketKeyEnabled");
@@ -153,6 +166,7 @@ internal sealed class BucketConfig
         XElement settings = rule.Get("ApplyServerSideEncryptionByDefault");
         Require(settings.Get("SSEAlgorithm").Value == "AES256", NotImplemented, "Only AES256 (SSE-S3) is supported.");
         settings.Allow("SSEAlgorithm");
+        return true;
     }
 
     private static RetentionPeriod ParseRetention(XElement xml)
@@ -177,42 +191,84 @@ internal sealed class BucketConfig
         return (years * 365) + leapDays;
     }
 
-    /// <summary>
-    /// Validates an object lock configuration, and returns its DefaultRetention element, or null if it has none.
-    /// </summary>
-    private static XElement? ValidateObjectLockAndFindRetention(XElement objectLock)
+    /// <returns>The default retention, or null if there is none.</returns>
+    private static RetentionPeriod? ParseObjectLock(XElement objectLock)
     {
         // Object lock cannot be disabled, so "Enabled" is the only choice.
         objectLock.Allow("ObjectLockEnabled", "Rule");
         objectLock.GetChoice("ObjectLockEnabled", "Enabled");
-        return objectLock.Find("Rule")?.Get("DefaultRetention");
+        XElement? retention = objectLock.Find("Rule")?.Get("DefaultRetention");
+        return retention is null ? null : ParseRetention(retention);
     }
 
-    /// <summary>Refuses settings that are valid separately, but not together.</summary>
-    private void RequireConsistent()
+    /// <summary>Finds settings that are valid separately, but not together.</summary>
+    private S3Exception? FindConflict()
     {
-        Require(
-            !HasObjectLock || Record.Versioning == Versioning.Enabled,
-            InvalidBucketState,
-            "Object lock requires versioning to be enabled."
-        );
-        Require(
-            Ownership != OwnerEnforced || Record.Grants.All(grant => grant.Name == Record.Owner),
-            InvalidBucketAclWithObjectOwnership,
-            $"With {OwnerEnforced}, the ACL of a bucket must be private."
-        );
+        if (HasObjectLock && Record.Versioning != Versioning.Enabled)
+        {
+            return new S3Exception(InvalidBucketState, "Object lock requires versioning to be enabled.");
+        }
+
+        if (Ownership == OwnerEnforced && Record.Grants.Any(grant => grant.Name != Record.Owner))
+        {
+            return new S3Exception(
+                InvalidBucketAclWithObjectOwnership,
+                $"With {OwnerEnforced}, which is the default, the ACL of a bucket must be private."
+            );
+        }
+
+        return null;
     }
 
-    /// <returns>Null if the bucket has no such document.</returns>
-    private XElement? ReadDocument(string name)
+    private Policy? ReadPolicy()
     {
-        if (!Record.Documents.TryGetValue(name, out string? xml))
+        if (!Record.Documents.TryGetValue("policy", out string? json))
         {
             return null;
         }
 
-        return ParseXml(Encoding.UTF8.GetBytes(xml), Kinds[name].Root!);
+        Policy policy = Policy.Load(json, PolicyKind.Bucket);
+        if (policy.Problem is not null)
+        {
+            _problems["policy"] = new S3Exception(MalformedPolicy, policy.Problem);
+        }
+
+        return policy;
+    }
+
+    /// <summary>Parses a stored XML document, and records the problem if that fails.</summary>
+    private T Read<T>(string name, Func<XElement, T> parse, T ifMissing, T ifInvalid)
+    {
+        if (!Record.Documents.TryGetValue(name, out string? text))
+        {
+            return ifMissing;
+        }
+
+        try
+        {
+            return parse(ParseXml(Encoding.UTF8.GetBytes(text), Kinds[name].Root!));
+        }
+        catch (S3Exception e)
+        {
+            _problems[name] = e;
+            return ifInvalid;
+        }
     }
 
     public sealed record RetentionPeriod(string Mode, long DurationMs);
+
+    private readonly record struct PublicAccessBlock(
+        bool BlocksAcls,
+        bool IgnoresAcls,
+        bool BlocksPolicy,
+        bool RestrictsPolicy
+    )
+    {
+        public static readonly PublicAccessBlock All = new(
+            BlocksAcls: true,
+            IgnoresAcls: true,
+            BlocksPolicy: true,
+            RestrictsPolicy: true
+        );
+    }
 }

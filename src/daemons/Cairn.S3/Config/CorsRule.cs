@@ -21,8 +21,22 @@ internal sealed record CorsRule(
 
     public bool Matches(string origin, string method, string[] headers) =>
         Methods.Contains(method)
-        && Origins.Any(pattern => IsLike(origin, pattern))
-        && headers.All(header => Headers.Any(pattern => IsLike(header, pattern, ignoreCase: true)));
+        && Origins.Any(pattern => IsMatch(origin, pattern, StringComparison.Ordinal))
+        && headers.All(header => Headers.Any(pattern => IsMatch(header, pattern, StringComparison.OrdinalIgnoreCase)));
+
+    /// <summary>Matches a pattern that has at most one wildcard, which stands for any text.</summary>
+    private static bool IsMatch(ReadOnlySpan<char> text, ReadOnlySpan<char> pattern, StringComparison comparison)
+    {
+        int star = pattern.IndexOf('*');
+        if (star < 0)
+        {
+            return text.Equals(pattern, comparison);
+        }
+
+        return text.Length >= pattern.Length - 1
+            && text.StartsWith(pattern[..star], comparison)
+            && text.EndsWith(pattern[(star + 1)..], comparison);
+    }
 
     /// <summary>Parses and validates one CORSRule element.</summary>
     private static CorsRule Parse(XElement xml)

@@ -67,6 +67,11 @@ internal static class S3CommandLine
         System.Net.IPNetwork.Parse
     );
 
+    private static readonly Option<bool> LegacyDefaults = new("--legacy-defaults")
+    {
+        Description = "Enable ACLs in new buckets, and accept Allow statements that can never apply.",
+    };
+
     private static readonly Option<bool> Quiet = new("--no-access-log") { Description = "Do not log each request." };
     private static readonly Option<int> Connections = new("--max-connections")
     {
@@ -101,6 +106,7 @@ internal static class S3CommandLine
             Daemon.Options.Metrics,
             Daemon.Options.StateDirectory,
             Quiet,
+            LegacyDefaults,
             Connections,
             GarbageDelay,
             Day,
@@ -172,7 +178,10 @@ internal static class S3CommandLine
 
         // Master keys protect encrypted objects, whereas the keyring protects the secrets of access keys.
         using MasterKeys masterKeys = new(Connect, store.Catalog);
-        using S3Gateway gateway = new(store, masterKeys, keyring, metrics, problems, domains, logsAccess, time, logger);
+        using S3Gateway gateway = new(store, masterKeys, keyring, metrics, problems, domains, logsAccess, time, logger)
+        {
+            HasLegacyDefaults = parsed.GetValue(LegacyDefaults),
+        };
 
         await using WebApplication server = CreateServer(parsed, serverSettings, time);
         await StartServerAsync(server, gateway, logger, stopping);

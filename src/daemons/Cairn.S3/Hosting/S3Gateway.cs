@@ -5,6 +5,7 @@ using Cairn.Client;
 using Cairn.Control;
 using Cairn.Hosting.Listening;
 using Cairn.S3.Api;
+using Cairn.S3.Config;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -40,6 +41,9 @@ internal sealed class S3Gateway(
     public ServiceKeyring Keyring => keyring;
 
     public TimeProvider Time => time;
+
+    /// <summary>Whether new buckets have ACLs enabled, and an Allow that can never apply is accepted.</summary>
+    public bool HasLegacyDefaults { get; init; }
 
     public LargeRequestLimiter LargeRequests { get; } = new();
 
@@ -103,6 +107,17 @@ internal sealed class S3Gateway(
         {
             call?.Dispose();
             RecordOutcome(http, call, operationName, failure, requestId, time.GetElapsedTime(started));
+        }
+    }
+
+    /// <summary>Makes health show the stored documents of a bucket that this gateway cannot parse.</summary>
+    public void ReportInvalidDocuments(BucketConfig config)
+    {
+        foreach ((string name, S3Exception problem) in config.Problems)
+        {
+            string remedy = "The bucket's owner must replace or delete that document.";
+            S3Exception failure = new(InvalidBucketState, $"{problem.Message} {remedy}");
+            problems.Add($"apply the {name} document of the bucket '{config.Record.Name}'", failure);
         }
     }
 

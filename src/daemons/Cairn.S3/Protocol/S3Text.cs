@@ -1,7 +1,6 @@
 using System.Buffers.Text;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
-using System.IO.Enumeration;
 using System.Text;
 using System.Text.Unicode;
 
@@ -112,19 +111,6 @@ internal static class S3Text
 
     public static string FormatHttpTime(long ms) =>
         DateTimeOffset.FromUnixTimeMilliseconds(ms).ToString("R", CultureInfo.InvariantCulture);
-
-    /// <summary>Matches a pattern in which * stands for any text and ? for one character.</summary>
-    public static bool IsLike(string text, string pattern, bool ignoreCase = false)
-    {
-        // The framework's matcher never matches an empty text, and it treats a backslash as an escape character.
-        if (text.Length == 0)
-        {
-            return pattern.All(static c => c == '*');
-        }
-
-        string escaped = pattern.Replace(@"\", @"\\", StringComparison.Ordinal);
-        return FileSystemName.MatchesSimpleExpression(escaped, text, ignoreCase);
-    }
 
     public static bool HasPrefix(this string text, string prefix) => text.StartsWith(prefix, StringComparison.Ordinal);
 

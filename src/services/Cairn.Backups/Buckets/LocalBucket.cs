@@ -285,6 +285,7 @@ internal sealed class LocalBucket : ICopyBucket
             Owner = owner,
             Grants = { CreateFullControl(owner) },
         };
+        BucketDefaults.DisableAcls(template);
         return store.CreateAsync(template, token);
     }
 

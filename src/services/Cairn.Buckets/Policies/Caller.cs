@@ -1,0 +1,73 @@
+using System.Collections.ObjectModel;
+
+namespace Cairn.Buckets.Policies;
+
+/// <summary>Who makes a request, and the policies that belong to that identity and to its credential.</summary>
+public sealed record Caller
+{
+    public static readonly Caller Anonymous = new()
+    {
+        Name = null,
+        Attributes = CreateAttributes(("aws:PrincipalType", "Anonymous")),
+    };
+
+    /// <summary>The name of a user, role/NAME for all sessions of a role, or null for an anonymous caller.</summary>
+    public required string? Name { get; init; }
+
+    /// <summary>
+    /// The names by which the Principal of a statement can refer to the caller: the name of a user, role/NAME,
+    /// assumed-role/NAME/SESSION or oidc-provider/HOST/PATH.
+    /// </summary>
+    public IReadOnlyList<string> Principals { get; init; } = [];
+
+    /// <summary>The user who will own the buckets that the caller creates, or null if it cannot create any.</summary>
+    public string? BucketOwner { get; init; }
+
+    /// <summary>
+    /// Whether the caller needs no policy to create buckets, and to use what it owns or what an ACL grants to it.
+    /// </summary>
+    public bool HasOwnerRights { get; init; }
+
+    /// <summary>The policies of the user and of its groups, or those of the role. Any of them can allow a request.</summary>
+    public IReadOnlyList<Policy> Policies { get; init; } = [];
+
+    /// <summary>
+    /// The policies of the access key or of the session. They allow nothing by themselves, but each of them must
+    /// allow a request.
+    /// </summary>
+    public IReadOnlyList<Policy> Restrictions { get; init; } = [];
+
+    /// <summary>
+    /// The condition keys that describe the caller, such as aws:username or a claim of its token. Only these can be
+    /// policy variables. The dictionary must ignore case.
+    /// </summary>
+    public IReadOnlyDictionary<string, string[]> Attributes { get; init; } = ReadOnlyDictionary<string, string[]>.Empty;
+
+    /// <summary>Returns a user who has owner rights and no policies.</summary>
+    public static Caller ForUser(string name) =>
+        new()
+        {
+            Name = name,
+            Principals = [name],
+            BucketOwner = name,
+            HasOwnerRights = true,
+            Attributes = CreateAttributes(
+                ("aws:username", name),
+                ("aws:userid", name),
+                ("aws:PrincipalType", "User"),
+                ("aws:PrincipalArn", $"{Arns.IamPrefix}user/{name}")
+            ),
+        };
+
+    /// <summary>Creates <see cref="Attributes"/> that have one value each.</summary>
+    public static Dictionary<string, string[]> CreateAttributes(params ReadOnlySpan<(string Key, string Value)> pairs)
+    {
+        Dictionary<string, string[]> attributes = new(pairs.Length, StringComparer.OrdinalIgnoreCase);
+        foreach ((string key, string value) in pairs)
+        {
+            attributes[key] = [value];
+        }
+
+        return attributes;
+    }
+}
