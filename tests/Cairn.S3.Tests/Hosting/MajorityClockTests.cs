@@ -58,10 +58,10 @@ public sealed class MajorityClockTests
         // This returns the error of the time for expiry, in days.
         double Advance(int minutes, int errorDays)
         {
-            time.Elapsed += TimeSpan.FromMinutes(minutes);
-            time.Wall = (Now + time.Elapsed).AddDays(errorDays);
+            time.Uptime += TimeSpan.FromMinutes(minutes);
+            time.Wall = (Now + time.Uptime).AddDays(errorDays);
             clock.Update([time.Wall]);
-            return (DateTimeOffset.FromUnixTimeMilliseconds(clock.ExpiryTimeMs) - Now - time.Elapsed).TotalDays;
+            return (DateTimeOffset.FromUnixTimeMilliseconds(clock.ExpiryTimeMs) - Now - time.Uptime).TotalDays;
         }
     }
 
@@ -69,12 +69,12 @@ public sealed class MajorityClockTests
     {
         public DateTimeOffset Wall { get; set; }
 
-        public TimeSpan Elapsed { get; set; }
+        public TimeSpan Uptime { get; set; }
 
         public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
         public override DateTimeOffset GetUtcNow() => Wall;
 
-        public override long GetTimestamp() => Elapsed.Ticks;
+        public override long GetTimestamp() => Uptime.Ticks;
     }
 }
