@@ -107,6 +107,9 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>The garbage of S3 buckets.</summary>
     public S3GarbageAdmin S3Garbage => new(S3);
 
+    /// <summary>The webhooks to which S3 buckets send events, and the events that wait for them.</summary>
+    public S3EventAdmin S3Events => new(_connection);
+
     /// <summary>Access to the web console.</summary>
     public WebAdmin Web => new(_connection);
 

@@ -1,5 +1,6 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
+using Cairn.Buckets.Events;
 using Cairn.Buckets.Export;
 using Cairn.Buckets.Index;
 using Cairn.Common;
@@ -52,6 +53,14 @@ public sealed class Bucket
     /// </summary>
     public (string Id, AccessKeyRecord Record)? AccessKey { get; set; }
 
+    /// <summary>
+    /// Describes the client's request for the events of its writes: who has sent it, and which event it causes unless
+    /// it is a deletion. If this is null, as for imports and administrators, only lifecycle rules cause events.
+    /// </summary>
+    public Func<EventRecord>? DescribeRequest { get; set; }
+
+    public BucketEvents Events => new(this);
+
     public MultipartUploads Uploads => new(this);
 
     public ChangeFeed Changes => new(this);
@@ -65,6 +74,8 @@ public sealed class Bucket
     internal BucketIndex Index { get; }
 
     internal BlobStore Blobs { get; }
+
+    internal EventRecorder Recorder => new(this);
 
     private BucketQuotas Quotas => new(Record, _owner);
 
@@ -132,6 +143,8 @@ public sealed class Bucket
         CancellationToken token
     )
     {
+        Recorder.RequireRoomForChange(key);
+
         // A small object is stored in its index entry instead of the data pool.
         bool isInline = payload.MaxLength <= Store.Options.InlineBytes;
 
@@ -149,7 +162,9 @@ public sealed class Bucket
             added.Content = new Content { Blobs = { blob } };
 
             // The blob's ID is random, so it also supplies the random digits of the version ID.
-            return entries.Add(added, IsVersioned, Store.NowMs, random: blob.Id);
+            ObjectRecord version = entries.Add(added, IsVersioned, Store.NowMs, random: blob.Id);
+            Recorder.RecordChange(entries, version);
+            return version;
         }
     }
 
@@ -317,7 +332,7 @@ public sealed class Bucket
         {
             BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
             headroom -= otherCommits;
-            return await Index.RunAsync(key, entryNames, Decide, token);
+            return await Index.RunAsync(key, Recorder.AddCounterName(key, entryNames), Decide, token);
 
             T Decide(KeyTransaction entries) => DecideWithinQuota(entries, decide, headroom);
         }
@@ -428,7 +443,7 @@ public sealed class Bucket
     }
 
     /// <summary>Replaces a version with a changed copy, and returns the copy. Only its attributes may change.</summary>
-    private static ObjectRecord ModifyVersion(
+    private ObjectRecord ModifyVersion(
         KeyTransaction entries,
         string key,
         string? versionId,
@@ -450,6 +465,7 @@ public sealed class Bucket
         );
 
         entries.Replace(version);
+        Recorder.RecordChange(entries, version);
         return version;
     }
 
@@ -467,11 +483,13 @@ public sealed class Bucket
 
         if (isCurrentObject && NeedsDeleteMarker(version))
         {
-            AddDeleteMarker(entries, Record.Owner, nowMs);
+            ObjectRecord marker = AddDeleteMarker(entries, Record.Owner, nowMs);
+            Recorder.RecordExpiry(entries, EventNames.ExpiredWithMarker, marker);
         }
         else
         {
             entries.Remove(version, nowMs, bypassGovernance: false);
+            Recorder.RecordExpiry(entries, EventNames.Expired, version);
         }
 
         return true;
@@ -491,6 +509,7 @@ public sealed class Bucket
         bool isUnchanged =
             Store.Catalog.LockoutId == _lockoutIdAtOpen
             && current.Versioning == Record.Versioning
+            && current.Notifications.Equals(Record.Notifications)
             && current.Grants.Equals(Record.Grants)
             && current.Documents.Equals(Record.Documents);
         if (!isUnchanged)
@@ -548,12 +567,15 @@ public sealed class Bucket
         bool isByKeyOnly = versionId is null;
         if (isByKeyOnly && NeedsDeleteMarker(version))
         {
-            return AddDeleteMarker(entries, user, nowMs);
+            ObjectRecord marker = AddDeleteMarker(entries, user, nowMs);
+            Recorder.RecordDeletion(entries, EventNames.DeletedWithMarker, marker);
+            return marker;
         }
 
         if (version is not null)
         {
             entries.Remove(version, nowMs, bypassGovernance);
+            Recorder.RecordDeletion(entries, EventNames.Deleted, version);
         }
 
         return version;

@@ -171,6 +171,10 @@ public sealed class BucketMaintenance(BucketStore store)
 
     internal bool IsDue(GarbageRecord garbage, long nowMs) => IsOlder(garbage.SinceMs, nowMs, GetDelay(garbage));
 
+    /// <summary>Whether an event of a removed bucket is as old as garbage that is due.</summary>
+    internal bool IsExpired(EventRecord record, long nowMs) =>
+        IsDue(new GarbageRecord { SinceMs = record.TimeMs }, nowMs);
+
     internal TimeSpan GetDelay(GarbageRecord garbage)
     {
         if (garbage.IsPending)

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Cairn.Buckets.Events;
 
 namespace Cairn.Buckets;
 
@@ -15,6 +16,11 @@ public sealed record BucketOptions
 
     /// <summary>Receives the failures of work that no request depends on. Maintenance repeats such work.</summary>
     public Action<string, Exception> OnDeferred { get; init; } = static (_, _) => { };
+
+    /// <summary>
+    /// Limits and delivers the events that this process records. If null, a gateway finds them later.
+    /// </summary>
+    public IEventListener? EventListener { get; init; }
 
     /// <summary>The time for which deleted data remains for the downloads that are in progress.</summary>
     public TimeSpan GarbageDelay { get; init; } = TimeSpan.FromHours(1);

@@ -1,5 +1,6 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
+using Cairn.Buckets.Events;
 using Cairn.Buckets.Export;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Losses;
@@ -28,6 +29,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     public S3Catalog Catalog { get; } = new(client, pool);
 
     public UserDirectory Users => new(Catalog, options);
+
+    public EndpointDirectory Endpoints => new(this);
 
     public CatalogTransfer Transfer => new(this, client);
 

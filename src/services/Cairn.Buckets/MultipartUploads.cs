@@ -1,4 +1,5 @@
 using Cairn.Buckets.Data;
+using Cairn.Buckets.Events;
 using Cairn.Buckets.Index;
 using Cairn.Common;
 
@@ -430,6 +431,7 @@ public readonly struct MultipartUploads(Bucket bucket)
     {
         BucketStore store = bucket.Store;
         BlobStore blobs = bucket.Blobs;
+        EventRecorder recorder = bucket.Recorder;
         bool isVersioned = bucket.IsVersioned;
         string uploadId = upload.Template.Id;
 
@@ -469,7 +471,9 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             MarkFinished(entries, upload, kept: content.Blobs);
             attributes.Content = contentInEntry;
-            return entries.Add(attributes, isVersioned, store.NowMs, random: store.Options.NewId());
+            ObjectRecord version = entries.Add(attributes, isVersioned, store.NowMs, random: store.Options.NewId());
+            recorder.RecordChange(entries, version);
+            return version;
         }
     }
 }

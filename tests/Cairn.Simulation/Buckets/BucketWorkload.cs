@@ -1,4 +1,5 @@
 using Cairn.Buckets;
+using Cairn.Buckets.Events;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
@@ -36,6 +37,9 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
     private KeyOperations? _keys;
     private BucketRecord? _bucket;
 
+    /// <summary>Null in the runs whose bucket has no notification rule.</summary>
+    private EventHistory? _events;
+
     /// <summary>
     /// Whether a gateway has failed in a way that can leave objects behind. See <see cref="MayRemainAsync"/>.
     /// </summary>
@@ -55,6 +59,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         _random = random;
         _untilUs = untilUs;
         _keys = new KeyOperations(simCluster, random, isVersioned);
+        _events = random.NextBool(0.5) ? new EventHistory() : null;
         _options = new()
         {
             NewId = () => $"{random.NextULong():x16}{random.NextULong():x16}",
@@ -106,6 +111,11 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             Owner = Owner,
             Versioning = isVersioned ? Versioning.Enabled : default,
         };
+        if (_events is not null)
+        {
+            template.Notifications.Add(EventHistory.CreateRule());
+        }
+
         _bucket = await store.CreateAsync(template, default);
 
         BucketRecord? mergeBucket = null;
@@ -141,6 +151,11 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         int listed = versions.Items.Count;
         Keys.Expect(usage.Objects == listed, "the counters are exact", $"{usage.Objects} counted, {listed} listed");
 
+        if (_events is not null)
+        {
+            await AuditEventsAsync(_events, bucket, versions);
+        }
+
         foreach (ListedItem item in versions.Items)
         {
             await ReadAndDeleteAsync(bucket, item.Key, item.Object!.Id);
@@ -155,6 +170,45 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             bool mayRemain = await MayRemainAsync(store, left);
             Keys.Expect(mayRemain, "everything is collected", $"{left.Name} remains");
         }
+    }
+
+    /// <summary>
+    /// Delivers and checks all events, and arranges for more, which must not prevent the purge of the bucket.
+    /// </summary>
+    private async Task AuditEventsAsync(EventHistory events, Bucket bucket, BucketListing versions)
+    {
+        bool hasMore = true;
+        while (hasMore)
+        {
+            hasMore = await events.DeliverAsync(bucket);
+        }
+
+        foreach (Violation violation in Keys.Check(events))
+        {
+            Keys.Expect(holds: false, violation.Property, violation.Text);
+        }
+
+        if (!isVersioned)
+        {
+            var stored = versions.Items.Select(static item => KeyValuePair.Create(item.Key, item.Object!.Etag));
+            Keys.Expect(
+                stored.ToHashSet().SetEquals(events.Replay()),
+                "the events lead to the final state",
+                BucketName
+            );
+        }
+
+        // The auditor's deletions now cause events, which nobody delivers.
+        bucket.DescribeRequest = DescribeRequest;
+    }
+
+    private static EventRecord DescribeRequest() => new() { Name = EventNames.Put };
+
+    private Task RunRequestAsync(BucketStore store)
+    {
+        Bucket bucket = store.Open(_bucket!);
+        bucket.DescribeRequest = DescribeRequest;
+        return Keys.RunRandomAsync(bucket);
     }
 
     private async Task ReadAndDeleteAsync(Bucket bucket, string key, string versionId)
@@ -218,10 +272,14 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         process.Start(async () =>
         {
             BucketStore store = await OpenAsync(process);
-            Repeat(process, maxGapUs: 400_000, () => Keys.RunRandomAsync(store.Open(_bucket!)));
-            Repeat(process, maxGapUs: 800_000, () => Keys.RunRandomAsync(store.Open(_bucket!)));
+            Repeat(process, maxGapUs: 400_000, () => RunRequestAsync(store));
+            Repeat(process, maxGapUs: 800_000, () => RunRequestAsync(store));
             Repeat(process, maxGapUs: 3_000_000, () => RunMaintenanceAsync(store, store.NowMs));
             Repeat(process, maxGapUs: 2_000_000, () => RaceRemovalAsync(store));
+            if (_events is not null)
+            {
+                Repeat(process, maxGapUs: 1_000_000, () => _events.DeliverAsync(store.Open(_bucket!)));
+            }
         });
         return process;
     }

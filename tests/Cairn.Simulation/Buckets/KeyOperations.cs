@@ -90,6 +90,9 @@ internal sealed class KeyOperations(SimCluster cluster, SeededRandom random, boo
         }
     }
 
+    public IEnumerable<Violation> Check(EventHistory events) =>
+        Keys.SelectMany(key => events.Check(key, _history.Where(e => e.Key == key).Select(static e => e.Request)));
+
     public Task RunRandomAsync(Bucket bucket)
     {
         string key = random.Pick(Keys);

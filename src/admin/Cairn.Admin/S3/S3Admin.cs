@@ -176,8 +176,8 @@ public sealed class S3Admin
 
     /// <summary>Ends the suspension of a bucket, and returns the settings that it then has.</summary>
     /// <param name="reset">
-    /// Whether to leave access only to the owner: to remove the policy and the lifecycle and CORS rules, and to disable
-    /// the ACLs of the bucket and of all its objects.
+    /// Whether to leave access only to the owner: to remove the policy and the lifecycle, CORS and notification rules,
+    /// and to disable the ACLs of the bucket and of all its objects.
     /// </param>
     /// <param name="confirm">
     /// Confirms that its <see cref="S3BucketSettings.Aliases"/> are removed, and that an unfinished restore ends.
@@ -271,13 +271,17 @@ public sealed class S3Admin
         bucket.Documents.Remove("policy");
         bucket.Documents.Remove("lifecycle");
         bucket.Documents.Remove("cors");
+        bucket.Notifications.Clear();
         BucketDefaults.DisableAcls(bucket);
     }
 
     private static S3BucketSettings DescribeSettings(BucketRecord bucket)
     {
         IEnumerable<string> grants = bucket.Grants.Select(static grant => $"{grant.Value} for {grant.Name}");
-        return new S3BucketSettings(bucket.Name, bucket.Owner, [.. grants], bucket.Documents.ToDictionary());
+        return new S3BucketSettings(bucket.Name, bucket.Owner, [.. grants], bucket.Documents.ToDictionary())
+        {
+            Notifications = [.. bucket.Notifications.Select(S3EventAdmin.DescribeRule)],
+        };
     }
 
     /// <summary>
@@ -719,6 +723,7 @@ public sealed class S3Admin
             lost.Add(new LostSecret("bucket", bucket.Name, Remedy));
         }
 
+        lost.AddRange(await new S3EventAdmin(_monitors).ListLostSecretsAsync(token));
         return lost;
     }
 

@@ -80,4 +80,7 @@ public sealed record S3BucketSettings(
 {
     /// <summary>The other buckets that refer to the same objects. There are none unless a thief has arranged that.</summary>
     public IReadOnlyList<string> Aliases { get; init; } = [];
+
+    /// <summary>Describes the rules by which it sends events to endpoints.</summary>
+    public IReadOnlyList<string> Notifications { get; init; } = [];
 }

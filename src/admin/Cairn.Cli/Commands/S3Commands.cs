@@ -64,6 +64,8 @@ internal static class S3Commands
             DefineUsage(),
             DefineUploads(),
             S3GarbageCommands.Create(),
+            S3EventCommands.CreateEndpointGroup(),
+            S3EventCommands.CreateEventGroup(),
             DefineRepair(),
             DefineRevoke(),
             DefineReview(),
@@ -239,7 +241,10 @@ internal static class S3Commands
             "approve",
             "Serve a suspended bucket again.",
             Text("bucket", "Name of the bucket."),
-            Flag("--reset", "Remove its policy and its lifecycle and CORS rules, and disable all its ACLs."),
+            Flag(
+                "--reset",
+                "Remove its policy and its lifecycle, CORS and notification rules, and disable all its ACLs."
+            ),
             Confirm(
                 "Confirm that other buckets with the same objects are removed, or that an unfinished restore ends."
             ),
@@ -259,6 +264,7 @@ internal static class S3Commands
             .. bucket.Aliases.Select(static alias => $"  WARNING: it has the same objects as bucket {alias}"),
             .. bucket.Grants.Select(static grant => $"  acl: {grant}"),
             .. bucket.Documents.Select(static document => $"  {document.Key}: {document.Value}"),
+            .. bucket.Notifications.Select(static rule => $"  notification: {rule}"),
         ];
         return lines.Select(PrintableText.Sanitize);
     }

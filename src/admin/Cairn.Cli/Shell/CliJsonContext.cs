@@ -122,6 +122,8 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<PoolInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3BucketInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3BucketSettings>))]
+[JsonSerializable(typeof(IReadOnlyList<S3Endpoint>))]
+[JsonSerializable(typeof(IReadOnlyList<S3EventBacklog>))]
 [JsonSerializable(typeof(IReadOnlyList<S3UploadInfo>))]
 [JsonSerializable(typeof(BucketCopyResult))]
 [JsonSerializable(typeof(IReadOnlyList<S3User>))]

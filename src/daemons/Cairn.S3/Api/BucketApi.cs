@@ -417,7 +417,7 @@ internal static class BucketApi
         bucket.Documents[name] = Encoding.UTF8.GetString(FormatXml(xml));
 
     /// <summary>Changes the bucket if the result is valid as a whole.</summary>
-    private static Task UpdateAsync(S3Call call, Action<BucketRecord> change)
+    public static Task UpdateAsync(S3Call call, Action<BucketRecord> change)
     {
         return call.Gateway.Store.Catalog.UpdateBucketAsync(call.Config.Record, ChangeAndValidate, call.Token);
 

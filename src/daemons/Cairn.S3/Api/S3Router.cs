@@ -170,6 +170,8 @@ internal static class S3Router
             ("PUT", "acl") => new("PutBucketAcl", BucketApi.PutAclAsync),
             ("GET", "versioning") => new("GetBucketVersioning", BucketApi.GetVersioningAsync),
             ("PUT", "versioning") => new("PutBucketVersioning", BucketApi.PutVersioningAsync),
+            ("GET", "notification") => new("GetBucketNotificationConfiguration", NotificationApi.GetAsync),
+            ("PUT", "notification") => new("PutBucketNotificationConfiguration", NotificationApi.PutAsync),
             ("DELETE", "object-lock") => null,
             _ => RouteDocument(method, subresource),
         };

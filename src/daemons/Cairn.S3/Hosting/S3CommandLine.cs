@@ -13,6 +13,7 @@ using Cairn.Hosting;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Stats;
 using Cairn.Metrics;
+using Cairn.S3.Events;
 using Cairn.S3.Maintenance;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
@@ -83,6 +84,11 @@ internal static class S3CommandLine
         "Time for which deleted data remains for downloads in progress.",
         "1h"
     );
+    private static readonly Option<uint> EventBacklog = new("--max-event-backlog")
+    {
+        Description = "Undelivered events of one bucket for one endpoint at which writes get SlowDown.",
+        DefaultValueFactory = static _ => 100_000,
+    };
     private static readonly Option<TimeSpan> Day = CreateDuration(
         "--test-day",
         "Length of a day for lifecycle rules and abandoned data.",
@@ -109,6 +115,7 @@ internal static class S3CommandLine
             LegacyDefaults,
             Connections,
             GarbageDelay,
+            EventBacklog,
             Day,
         };
         root.Validators.Add(static result =>
@@ -153,8 +160,10 @@ internal static class S3CommandLine
         MajorityClock clock = new(time);
         TimeSpan maintenanceInterval = MaintenanceSettings.GetInterval(garbageDelay, day);
         ProblemReporter problems = new(Connect, maintenanceInterval, time, logger);
+        using EventDispatcher events = new(Math.Max(1, parsed.GetValue(EventBacklog)), time, logger, stopping);
         BucketOptions options = new()
         {
+            EventListener = events,
             GarbageDelay = garbageDelay,
             PendingTimeout = day,
             GetNowMs = () => clock.NowMs,
@@ -173,6 +182,9 @@ internal static class S3CommandLine
         ServiceKeyring keyring = new(ServiceKeyOwner.S3, Connect, time);
         await keyring.GetCurrentAsync(stopping);
 
+        events.Attach(store, keyring.TryUnsealAsync);
+        EventSurvey eventSurvey = new(store, events, keyring.TryUnsealAsync, maintenanceInterval, time);
+
         string[] domains = parsed.GetValue(Domains) ?? [];
         bool logsAccess = !parsed.GetValue(Quiet);
 
@@ -186,12 +198,13 @@ internal static class S3CommandLine
         await using WebApplication server = CreateServer(parsed, serverSettings, time);
         await StartServerAsync(server, gateway, logger, stopping);
         host.NotifyReady();
-        service.Register(Describe(server, problems, metrics));
+        service.Register(Describe(server, problems, metrics, eventSurvey));
 
         MonitorOperationChannel operations = MonitorOperationChannel.For(client);
         using S3MaintenanceLoop maintenance = new(maintenanceSettings, operations, backlog);
         await host.WaitUntilStoppedAsync(
             server.WaitForShutdownAsync(stopping),
+            eventSurvey.RunAsync(stopping),
             problems.RunAsync(
                 check: monitors => RefreshAndFindProblemsAsync(monitors, clock, masterKeys, backlog, stopping),
                 stopping
@@ -376,23 +389,29 @@ internal static class S3CommandLine
     }
 
     /// <summary>Describes the gateway. Its metrics have the labels of Ceph's RGW.</summary>
-    private static ServiceDescription Describe(WebApplication server, ProblemReporter problems, S3Metrics metrics)
+    private static ServiceDescription Describe(
+        WebApplication server,
+        ProblemReporter problems,
+        S3Metrics metrics,
+        EventSurvey events
+    )
     {
         string hostName = Dns.GetHostName();
         return new ServiceDescription(ServiceKind.S3)
         {
             Addresses = [.. server.Urls],
-            GetProblems = problems.ListProblems,
-            CollectMetrics = () => CollectMetrics(metrics, hostName),
+            GetProblems = () => events.ListProblems().Concat(problems.ListProblems()),
+            CollectMetrics = () => CollectMetrics(metrics, events, hostName),
             MetricsName = $"rgw.{hostName}",
         };
     }
 
-    private static MetricPage CollectMetrics(S3Metrics metrics, string host)
+    private static MetricPage CollectMetrics(S3Metrics metrics, EventSurvey events, string host)
     {
         MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
         page.AddGauge("ceph_rgw_metadata", "Identifies the gateway.").Add(1, ("hostname", host));
         metrics.AddTo(page);
+        events.AddTo(page);
         return page;
     }
 

@@ -137,6 +137,7 @@ internal sealed class S3Gateway(
         if (needsExistingBucket)
         {
             await call.OpenAsync();
+            NotificationApi.EnableEvents(call, operation.Name);
         }
 
         BucketApi.ApplyCors(call);

@@ -19,6 +19,7 @@ public sealed class S3Catalog
     internal const string Emails = "email/";
     internal const string Keys = "key/";
     internal const string Buckets = "bucket/";
+    internal const string Endpoints = "endpoint/";
     internal const string Owned = "owned/";
     internal const string Orphans = "orphan/";
 
@@ -197,6 +198,9 @@ public sealed class S3Catalog
     public IAsyncEnumerable<BucketRecord> ListBucketsAsync(CancellationToken token) =>
         ListAsync<BucketRecord>(Buckets, after: "", token);
 
+    public IAsyncEnumerable<EndpointRecord> ListEndpointsAsync(CancellationToken token) =>
+        ListAsync<EndpointRecord>(Endpoints, after: "", token);
+
     /// <summary>Lists the buckets of a user whose names come after a given one.</summary>
     public IAsyncEnumerable<ReferenceRecord> ListOwnedAsync(string user, string after, CancellationToken token) =>
         ListAsync<ReferenceRecord>(GetOwnedPrefix(user), after, token);
@@ -291,6 +295,7 @@ public sealed class S3Catalog
             Keys => new AccessKeyRecord(),
             Buckets => new BucketRecord(),
             Orphans => new OrphanRecord(),
+            Endpoints => new EndpointRecord(),
             RemovedUsers or Emails or Owned => new ReferenceRecord(),
             _ => name == Settings ? new SettingsRecord() : new Google.Protobuf.WellKnownTypes.Empty(),
         };
@@ -316,6 +321,9 @@ public sealed class S3Catalog
 
             case BucketRecord bucket:
                 return name == Buckets + bucket.Name && IsValidBucketId(bucket.Id);
+
+            case EndpointRecord endpoint:
+                return name == Endpoints + endpoint.Name;
 
             case OrphanRecord orphan:
                 // Maintenance removes the index of an orphan, so that must not be the index of a bucket.

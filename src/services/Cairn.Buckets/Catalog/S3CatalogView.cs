@@ -49,6 +49,9 @@ public sealed class S3CatalogView
     public ValueTask<BucketRecord?> FindBucketAsync(string name, CancellationToken token) =>
         FindAsync<BucketRecord>(S3Catalog.Buckets, name, token);
 
+    public ValueTask<EndpointRecord?> FindEndpointAsync(string name, CancellationToken token) =>
+        FindAsync<EndpointRecord>(S3Catalog.Endpoints, name, token);
+
     /// <summary>
     /// Refuses a request whose access key has been removed, or whose user has been suspended, since it began.
     /// </summary>

@@ -103,6 +103,8 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
         to.Quota = from.Quota?.Clone();
         to.Grants.Clear();
         to.Grants.Add(from.Grants);
+        to.Notifications.Clear();
+        to.Notifications.Add(from.Notifications);
         to.Documents.Clear();
         to.Documents.Add(from.Documents);
     }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Cairn.Buckets.Events;
 using Cairn.Common;
 
 namespace Cairn.Buckets.Index;
@@ -179,7 +180,9 @@ internal sealed class BucketIndex(
         );
 
         map.WasFollowed = shard.Header.IsFollowed;
-        return (shard, query.CreateSnapshot(shard.Steps));
+        KeyTransaction transaction = query.CreateSnapshot(shard.Steps);
+        transaction.EventEra = shard.Header.EventEra;
+        return (shard, transaction);
     }
 
     private Task<OperationResult?> TryUnsealAsync(IndexShard shard, CancellationToken token) =>
@@ -194,6 +197,10 @@ internal sealed class BucketIndex(
         {
             return await map.TryAsync(shard.Id, write, CancellationToken.None);
         }
+        catch (NoSpaceException) when (transaction.Events is not null && transaction.Delta.Objects < 0)
+        {
+            return await TryCommitWithoutEventsAsync(shard, transaction);
+        }
         catch (NoSpaceException) when (transaction.Delta.Objects < 0)
         {
             if (!transaction.TryOmitChangeRecord())
@@ -205,6 +212,19 @@ internal sealed class BucketIndex(
         // A full cluster must still allow deletions, even if it has no room to record them for the followers.
         await new FeedEditor(map).InvalidateAsync(CancellationToken.None);
         return await map.TryAsync(shard.Id, transaction.AddTo(shard.Guard()), CancellationToken.None);
+    }
+
+    /// <summary>Commits a deletion in a full cluster that has no room for its events, and reports their loss.</summary>
+    private async Task<OperationResult?> TryCommitWithoutEventsAsync(IndexShard shard, KeyTransaction transaction)
+    {
+        EventBatch omitted = transaction.OmitEvents();
+        OperationResult? committed = await TryCommitAsync(shard, transaction);
+        if (committed is not null)
+        {
+            map.Options.EventListener?.OnOmitted(omitted);
+        }
+
+        return committed;
     }
 
     /// <summary>Waits briefly for a split, and finishes the split if the transaction has waited for too long.</summary>
@@ -249,6 +269,11 @@ internal sealed class BucketIndex(
         OperationResult reply
     )
     {
+        if (committed.Events is not null)
+        {
+            map.Options.EventListener?.OnRecorded(committed.Events);
+        }
+
         if (ShouldSplit(GetNewWeight(reply), committed))
         {
             _ = DeferOnFailureAsync("split an index shard", token =>

@@ -18,6 +18,9 @@ internal enum Space
 
     /// <summary>The keys whose versions have changed, while the bucket has followers.</summary>
     Change = 'd',
+
+    /// <summary>The events that have not been delivered, by endpoint and then in the order of their commits.</summary>
+    Event = 'e',
 }
 
 /// <summary>

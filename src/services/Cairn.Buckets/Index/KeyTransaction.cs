@@ -1,3 +1,4 @@
+using Cairn.Buckets.Events;
 using Cairn.Common;
 
 namespace Cairn.Buckets.Index;
@@ -10,6 +11,14 @@ internal sealed class KeyTransaction(string key)
 {
     private readonly SortedDictionary<string, StoredEntry> _snapshot = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, StoredEntry> _changes = new(StringComparer.Ordinal);
+
+    public string Key => key;
+
+    /// <summary>The <see cref="ShardHeader.EventEra"/> of the shard from which the snapshot was read.</summary>
+    public ulong EventEra { get; set; }
+
+    /// <summary>The events that the changes include, or null if there are none.</summary>
+    public EventBatch? Events { get; private set; }
 
     /// <summary>The names of the entries that have been read but are not in the snapshot.</summary>
     public List<string> Missing { get; } = [];
@@ -58,6 +67,34 @@ internal sealed class KeyTransaction(string key)
     /// <summary>Undoes <see cref="RecordChange"/>, and returns whether that had added an entry.</summary>
     public bool TryOmitChangeRecord() => _changes.Remove(IndexNames.Format(Space.Change, key));
 
+    /// <summary>Reads the key's counter of events, like <see cref="Get"/>.</summary>
+    public ulong GetEventCount() => GetByName(EventBatch.GetCounterName(key))?.EventCount ?? 0;
+
+    /// <summary>Adds the entries of events to the changes. The commit then also advances the key's counter.</summary>
+    public void AddEvents(EventBatch batch)
+    {
+        Invariant.Require(Events is null, $"one commit to key '{key}' would have two sequencers");
+        Events = batch;
+        foreach (QueuedEvent queued in batch.Events)
+        {
+            Set(Space.Event, queued.EntrySuffix, new IndexEntry { Event = queued.Record });
+        }
+    }
+
+    /// <summary>Undoes <see cref="AddEvents"/>, and returns the events that the commit will lack.</summary>
+    public EventBatch OmitEvents()
+    {
+        EventBatch? omitted = Events;
+        Invariant.Require(omitted is not null, $"the commit to key '{key}' has no events to omit");
+        foreach (QueuedEvent queued in omitted.Events)
+        {
+            _changes.Remove(queued.EntryName);
+        }
+
+        Events = null;
+        return omitted;
+    }
+
     /// <summary>Adds an entry to the snapshot. An empty value means that it does not exist.</summary>
     public void Load(string name, ReadOnlyMemory<byte> raw)
     {
@@ -68,17 +105,7 @@ internal sealed class KeyTransaction(string key)
     /// <summary>
     /// Reads the snapshot, regardless of changes. The noncurrent version without a suffix is the newest one.
     /// </summary>
-    public IndexEntry? Get(Space space, string suffix = "")
-    {
-        string name = IndexNames.Format(space, key, suffix);
-        if (!_snapshot.TryGetValue(name, out StoredEntry found))
-        {
-            Missing.Add(name);
-            return null;
-        }
-
-        return found.Entry;
-    }
+    public IndexEntry? Get(Space space, string suffix = "") => GetByName(IndexNames.Format(space, key, suffix));
 
     /// <summary>Sets an entry that has been read or is known not to exist. Null removes it.</summary>
     public void Set(Space space, string suffix, IndexEntry? entry)
@@ -113,6 +140,7 @@ internal sealed class KeyTransaction(string key)
             Space.Part => entry.Part is not null,
             Space.Garbage => entry.Garbage is not null,
             Space.Change => entry.Change is not null,
+            Space.Event => entry.Event is not null,
             _ => false,
         };
 
@@ -124,9 +152,20 @@ internal sealed class KeyTransaction(string key)
         space switch
         {
             Space.Noncurrent => false,
-            Space.Garbage or Space.Upload => changed.Entry is null,
+            Space.Garbage or Space.Upload or Space.Event => changed.Entry is null,
             _ => true,
         };
+
+    private IndexEntry? GetByName(string name)
+    {
+        if (!_snapshot.TryGetValue(name, out StoredEntry found))
+        {
+            Missing.Add(name);
+            return null;
+        }
+
+        return found.Entry;
+    }
 
     /// <summary>
     /// Checks that each changed entry has been read where that is required, because the commit detects conflicts only
@@ -187,6 +226,14 @@ internal sealed class KeyTransaction(string key)
             {
                 written.Add(KeyValuePair.Create(name, changed.Raw));
             }
+        }
+
+        // The counter belongs to the shard. It has no weight, so that it cannot prevent a merge.
+        if (Events is not null)
+        {
+            written.Add(
+                new(EventBatch.GetCounterName(key), new IndexEntry { EventCount = Events.Count }.ToByteArray())
+            );
         }
 
         if (removed.Count > 0)

@@ -1,3 +1,4 @@
+using Cairn.Buckets.Events;
 using OmapEntry = System.Collections.Generic.KeyValuePair<string, System.ReadOnlyMemory<byte>>;
 
 namespace Cairn.Buckets.Index;
@@ -239,6 +240,7 @@ internal readonly struct ShardEditor(ShardMap map)
             header.State = ShardState.Merging;
             header.High = retired.Header.High;
             header.Next = retired.Header.Next;
+            header.EventEra = Math.Max(header.EventEra, retired.Header.EventEra) + 1;
 
             // These record what RemoveMergedAsync must remove, so that any gateway can finish the merge.
             header.Boundary = retired.Header.Low;
@@ -300,6 +302,7 @@ internal readonly struct ShardEditor(ShardMap map)
         header.State = ShardState.Active;
         header.Spare = map.Options.NewId();
         header.LastLoss = map.LastLoss;
+        header.EventEra = EventBatch.GetEraAfterLoss(header.EventEra, header.LastLoss);
 
         operation.SetXattr(IndexShard.HeaderName, header.ToByteArray());
         usage.AddTo(operation);
@@ -535,6 +538,7 @@ internal readonly struct ShardEditor(ShardMap map)
             Next = source.Header.Next,
             IsFollowed = source.Header.IsFollowed,
             ChangeGeneration = source.Header.ChangeGeneration,
+            EventEra = source.Header.EventEra + 1,
         };
         ObjectOperation activate = WhileFilling();
         AddActivation(activate, targetHeader, copied);

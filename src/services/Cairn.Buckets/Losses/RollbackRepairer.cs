@@ -1,3 +1,4 @@
+using Cairn.Buckets.Events;
 using Cairn.Buckets.Index;
 
 namespace Cairn.Buckets.Losses;
@@ -163,6 +164,7 @@ internal sealed class RollbackRepairer(ShardMap map, IndexDirectory directory)
             Spare = map.Options.NewId(),
             IsSealed = shard.Header.IsSealed,
             LastLoss = lastLoss,
+            EventEra = EventBatch.GetEraAfterLoss(shard.Header.EventEra, lastLoss),
         };
 
     private async Task<BucketUsage> CountAsync(string id, CancellationToken token)

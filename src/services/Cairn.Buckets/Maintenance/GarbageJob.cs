@@ -23,7 +23,10 @@ public sealed class GarbageJob(
     private readonly GarbageSurvey _survey = new(maintenance, target, nowMs);
 
     /// <summary>An orphan's index is tidied after its garbage has been collected, which merges the empty shards.</summary>
-    private readonly IndexTidier _tidier = new(maintenance, target, start);
+    private readonly IndexTidier _tidier = new(maintenance, target, start)
+    {
+        EventExpiryNowMs = target.IsRemoved ? nowMs : null,
+    };
 
     private bool _isOrphanClaimed;
     private long _collectedEntries;

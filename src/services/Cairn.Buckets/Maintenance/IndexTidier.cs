@@ -1,10 +1,12 @@
+using Cairn.Buckets.Events;
 using Cairn.Buckets.Index;
 
 namespace Cairn.Buckets.Maintenance;
 
 /// <summary>
-/// Removes the records of changes that no follower needs, and then maintains each shard of a bucket's index. Its cost
-/// follows the size of the index, so it runs with the lifecycle rules rather than with every garbage collection.
+/// Removes the records of changes that no follower needs and the events that no rule sends, and then maintains each
+/// shard of a bucket's index. Its cost follows the size of the index, so it runs with the lifecycle rules rather than
+/// with every garbage collection.
 /// </summary>
 public sealed class IndexTidier
 {
@@ -30,6 +32,12 @@ public sealed class IndexTidier
 
     /// <inheritdoc cref="IMaintenanceJob.Position"/>
     public BucketPosition Position { get; private set; }
+
+    /// <summary>
+    /// If the bucket has been removed, the time by which its events expire. They include the deletions that have
+    /// emptied it, so they are delivered for as long as its garbage is kept.
+    /// </summary>
+    internal long? EventExpiryNowMs { get; init; }
 
     private int SliceEntries => _maintenance.Store.Options.SliceEntries;
 
@@ -73,7 +81,8 @@ public sealed class IndexTidier
 
     private async Task<bool> TrimChangesAsync(CancellationToken token)
     {
-        IndexSlice slice = await IndexSlice.ReadAsync(_bucket, [Space.Change], Position.After, SliceEntries, token);
+        Space[] spaces = [Space.Change, Space.Event];
+        IndexSlice slice = await IndexSlice.ReadAsync(_bucket, spaces, Position.After, SliceEntries, token);
         foreach (IndexItem item in slice.Items)
         {
             if (_maintenance.IsSuspended)
@@ -81,12 +90,29 @@ public sealed class IndexTidier
                 return false;
             }
 
-            await _feed.VisitChangeAsync(item, token);
+            if (item.Space == Space.Event)
+            {
+                await CleanUpEventAsync(QueuedEvent.From(item), token);
+            }
+            else
+            {
+                await _feed.VisitChangeAsync(item, token);
+            }
         }
 
         MaintenanceStage stage = slice.Next is null ? MaintenanceStage.Shards : MaintenanceStage.Changes;
         Position = new BucketPosition { Stage = stage, After = slice.Next ?? "" };
         return true;
+    }
+
+    private Task CleanUpEventAsync(QueuedEvent queued, CancellationToken token)
+    {
+        if (EventExpiryNowMs is long nowMs && _maintenance.IsExpired(queued.Record, nowMs))
+        {
+            return _bucket.Events.RemoveAsync([queued], token);
+        }
+
+        return _bucket.Events.RemoveIfUnwantedAsync(queued, token);
     }
 
     /// <summary>In this stage, the position is the first key of the next shard.</summary>
