@@ -156,7 +156,9 @@ public sealed class BucketRecoveryTests
     private static Task<string> CreateRecoveryKeyAsync(InProcessCluster cluster) =>
         cluster.CairnAsync("encryption", "recovery-key", "create", $"{cluster.DataDirectory}/recovery.key");
 
-    /// <summary>Creates a bucket with several versions, one of which needs two packs, and one a key for SSE-S3.</summary>
+    /// <summary>
+    /// Creates a bucket with several versions. One needs two packs, and one is compressed and needs a key for SSE-S3.
+    /// </summary>
     private static async Task<TestBucket> CreatePhotosAsync(InProcessCluster cluster, CairnClient client)
     {
         await BucketFixture.SetUpS3Async(cluster);
@@ -165,7 +167,7 @@ public sealed class BucketRecoveryTests
         await using ServiceClient gateway = Connect(cluster, ClientCaps.S3Gateway);
         await gateway.Secrets.PutAsync(MasterKeyName, MasterKey);
 
-        TestBucket photos = await TestBucket.CreateAsync(client, "photos", Versioning.Enabled);
+        TestBucket photos = await TestBucket.CreateAsync(client, "photos", Versioning.Enabled, isCompressed: true);
         await photos.PutAsync("cat", 4_200_000);
         await photos.PutAsync("cat", 10);
         await photos.DeleteAsync("cat");

@@ -15,7 +15,12 @@ internal sealed class TestBucket(BucketStore store, BucketRecord record)
 
     public Bucket Bucket { get; } = store.Open(record);
 
-    public static async Task<TestBucket> CreateAsync(CairnClient client, string name, Versioning versioning)
+    public static async Task<TestBucket> CreateAsync(
+        CairnClient client,
+        string name,
+        Versioning versioning,
+        bool isCompressed = false
+    )
     {
         BucketStore store = await BucketStore.OpenAsync(client, new BucketOptions(), default);
         BucketRecord template = new()
@@ -23,6 +28,7 @@ internal sealed class TestBucket(BucketStore store, BucketRecord record)
             Name = name,
             Owner = Owner,
             Versioning = versioning,
+            IsCompressed = isCompressed,
         };
         return new TestBucket(store, await store.CreateAsync(template, default));
     }

@@ -110,6 +110,9 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>The webhooks to which S3 buckets send events, and the events that wait for them.</summary>
     public S3EventAdmin S3Events => new(_connection);
 
+    /// <summary>The compression of buckets.</summary>
+    public S3CompressionAdmin S3Compression => new(S3);
+
     /// <summary>Access to the web console.</summary>
     public WebAdmin Web => new(_connection);
 

@@ -1,4 +1,5 @@
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Compression;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Events;
 using Cairn.Buckets.Export;
@@ -11,7 +12,11 @@ namespace Cairn.Buckets;
 /// <param name="Stream">Must throw instead of ending if the data turns out to be invalid.</param>
 /// <param name="MaxLength">An upper bound on its length.</param>
 /// <param name="CipherKey">The key to encrypt it with.</param>
-public sealed record Payload(Stream Stream, long MaxLength, byte[]? CipherKey = null);
+public sealed record Payload(Stream Stream, long MaxLength, byte[]? CipherKey = null)
+{
+    /// <summary>A manifest is never compressed, so that the garbage collector can always read it.</summary>
+    internal bool IsManifest { get; init; }
+}
 
 /// <summary>A version together with what a lifecycle rule needs to know about its siblings.</summary>
 public readonly record struct VersionState(ObjectRecord Version, bool IsLatest, bool IsOnly);
@@ -75,6 +80,8 @@ public sealed class Bucket
 
     internal BlobStore Blobs { get; }
 
+    internal CompressingBlobStore PlainBlobs => new(Blobs);
+
     internal EventRecorder Recorder => new(this);
 
     private BucketQuotas Quotas => new(Record, _owner);
@@ -103,14 +110,14 @@ public sealed class Bucket
         return listed.Blobs;
     }
 
-    /// <inheritdoc cref="BlobStore.ReadAsync"/>
+    /// <inheritdoc cref="CompressingBlobStore.ReadAsync"/>
     public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadAsync(
         IReadOnlyList<Blob> blobs,
         long offset,
         long length,
         byte[]? cipherKey,
         CancellationToken token
-    ) => Blobs.ReadAsync(blobs, offset, length, cipherKey, token);
+    ) => PlainBlobs.ReadAsync(blobs, offset, length, cipherKey, token);
 
     public Task<BucketListing> ListAsync(ListingQuery query, CancellationToken token) =>
         BucketListing.ReadAsync(Index, query, token);
@@ -292,10 +299,17 @@ public sealed class Bucket
         return Math.Min(room, maxLength);
     }
 
+    /// <summary>
+    /// Returns the record for a new blob of up to this size, or null if it is not to be compressed. It describes the
+    /// worst case, so that the blob's pending garbage entry covers all pieces that can be written.
+    /// </summary>
+    internal CompressionRecord? PlanCompression(long maxSize) =>
+        Record.IsCompressed ? FrameLayout.DescribeWorstCase(maxSize, Store.Options.FrameBytes) : null;
+
     internal async Task<Content> ReadManifestAsync(Blob manifest, CancellationToken token)
     {
         using MemoryStream data = new((int)manifest.Size);
-        var chunks = Blobs.ReadAsync([manifest], offset: 0, manifest.Size, key: null, token);
+        var chunks = ReadAsync([manifest], offset: 0, manifest.Size, cipherKey: null, token);
         await foreach (ReadOnlyMemory<byte> chunk in chunks)
         {
             data.Write(chunk.Span);
@@ -379,6 +393,8 @@ public sealed class Bucket
 
             return await CommitAsync(key, entryNames, blob.Size, entries => decide(entries, blob), token);
         }
+
+        blob.Compression = payload.IsManifest ? null : PlanCompression(payload.MaxLength);
 
         // Pieces use space before their commit is checked against the quota, so the uploads in progress are limited
         // separately. Reserve returns the total of the other uploads. This one's own size is checked at its commit.
@@ -600,7 +616,8 @@ public sealed class Bucket
         CancellationToken token
     )
     {
-        // The garbage entry covers blob.Size bytes, which is still payload.MaxLength at this point.
+        // The garbage entry covers the stored size of the blob, which is still that of the worst case at this point.
+        long coveredBytes = SegmentCipher.GetStoredSize(blob);
         string[] garbageNames = [IndexNames.Format(Space.Garbage, key, blob.Id)];
         await Index.RunAsync(key, garbageNames, entries => SetGarbage(entries, blob, isPending: true), token);
 
@@ -609,10 +626,10 @@ public sealed class Bucket
         bool hasStartedCommit = false;
         try
         {
-            await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
+            await PlainBlobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
 
             Invariant.Require(
-                blob.Size <= payload.MaxLength,
+                SegmentCipher.GetStoredSize(blob) <= coveredBytes,
                 $"blob {blob.Id} of key '{key}' has pieces that its garbage entry does not cover"
             );
 

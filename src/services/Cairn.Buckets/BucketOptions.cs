@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Cairn.Buckets.Compression;
 using Cairn.Buckets.Events;
 
 namespace Cairn.Buckets;
@@ -50,6 +51,9 @@ public sealed record BucketOptions
     public int SliceEntries { get; init; } = 128;
 
     public int PieceBytes { get; init; } = 4 << 20;
+
+    /// <summary>The plain size of the frames of new compressed blobs, from 1 byte to the default of 128 KiB.</summary>
+    public int FrameBytes { get; init; } = FrameLayout.MaxFrameBytes;
 
     /// <summary>
     /// The number of 1 MiB buffers that all transfers share. A transfer that gets none continues with 64 KiB.

@@ -1,3 +1,4 @@
+using Cairn.Buckets.Compression;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Events;
 using Cairn.Buckets.Index;
@@ -446,13 +447,13 @@ public readonly struct MultipartUploads(Bucket bucket)
         }
 
         byte[] serialized = content.ToByteArray();
-        Payload manifestPayload = new(new MemoryStream(serialized), serialized.Length);
+        Payload manifestPayload = new(new MemoryStream(serialized), serialized.Length) { IsManifest = true };
         return bucket.StoreAsync(
             key,
             manifestPayload,
             isInline: false,
             entryNames,
-            (entries, manifest) => AddObject(entries, new Content { Manifest = manifest }),
+            (entries, manifest) => AddObject(entries, content.ReplaceWithManifest(manifest)),
             token
         );
 

@@ -122,6 +122,8 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
     {
         CompleteMultipartUploadRequest upload = await UploadPartAsync("upload");
         await Task.WhenAll(PutAsync("large", new string('x', 5000)), PutAsync("small", "x"));
+        await S3.Cluster.CairnAsync("s3", "bucket", "compression", Name, "on");
+        await PutAsync("compressed", new string('x', 5000));
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         await using InProcessGateway gateway = await SwitchToOwnGatewayAsync();
         await S3.Cluster.CairnAsync("osd", "set", "full");

@@ -60,6 +60,7 @@ public sealed class BucketLossWorkload(PermanentLossFault fault, uint indexPgs, 
             InlineParts = _random.Pick([1, 2]),
             SliceEntries = 10,
             PieceBytes = 64,
+            FrameBytes = 48,
             LargeBuffers = 0,
             GarbageDelay = TimeSpan.FromSeconds(1),
             PendingTimeout = TimeSpan.FromSeconds(_random.Pick([5, 60])),
@@ -156,6 +157,7 @@ public sealed class BucketLossWorkload(PermanentLossFault fault, uint indexPgs, 
             Name = MainBucket,
             Owner = Owner,
             Versioning = versioning,
+            IsCompressed = _random.NextBool(0.5),
         };
         await store.CreateAsync(main, default);
         await store.CreateAsync(new BucketRecord { Name = RuledBucket, Owner = Owner }, default);

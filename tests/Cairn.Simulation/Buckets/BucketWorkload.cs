@@ -68,6 +68,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             InlineParts = 1,
             SliceEntries = 3,
             PieceBytes = 64,
+            FrameBytes = 48,
             LargeBuffers = 0,
             GarbageDelay = TimeSpan.FromSeconds(1),
             PendingTimeout = TimeSpan.FromSeconds(2),
@@ -110,6 +111,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             Name = BucketName,
             Owner = Owner,
             Versioning = isVersioned ? Versioning.Enabled : default,
+            IsCompressed = _random.NextBool(0.5),
         };
         if (_events is not null)
         {

@@ -174,7 +174,7 @@ internal sealed class KeyOperations(SimCluster cluster, SeededRandom random, boo
     private static byte[] GetData(int value)
     {
         int size = (value * 37 % 4 * 50) + (value % 13);
-        return [.. Enumerable.Range(0, size).Select(i => (byte)((value * 31) + i))];
+        return SampleData.Create(value, size);
     }
 
     /// <returns>The value of the write that created the version, or 0 if there is no object.</returns>

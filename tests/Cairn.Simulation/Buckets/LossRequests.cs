@@ -107,7 +107,7 @@ internal sealed class LossRequests(ClientProcess process, SeededRandom random, L
     private static byte[] GetData(int content)
     {
         int size = (content * 37 % 5 * 55) + (content % 13);
-        return [.. Enumerable.Range(0, size).Select(i => (byte)((content * 31) + i))];
+        return SampleData.Create(content, size);
     }
 
     private static async IAsyncEnumerable<ReadOnlyMemory<byte>> ReadAsync(Bucket bucket, ObjectRecord version)

@@ -599,7 +599,8 @@ public sealed class S3Admin
             IEnumerable<S3BucketInfo> owned = bucketsByOwner[user.Name];
             long objects = owned.Sum(static b => b.Objects);
             long bytes = owned.Sum(static b => b.Bytes);
-            usage.Add(new S3UserUsage(user.Name, owned.Count(), objects, bytes, user.Quota));
+            long stored = owned.Sum(static b => b.StoredBytes);
+            usage.Add(new S3UserUsage(user.Name, owned.Count(), objects, bytes, user.Quota) { StoredBytes = stored });
         }
 
         return usage;
@@ -941,7 +942,11 @@ public sealed class S3Admin
                 usage.Objects,
                 usage.Bytes,
                 FromRecord(bucket.Quota)
-            );
+            )
+            {
+                IsCompressed = bucket.IsCompressed,
+                StoredBytes = usage.StoredBytes,
+            };
             buckets.Add(info);
         }
 

@@ -42,7 +42,14 @@ public sealed record S3BucketInfo(
     long Objects,
     long Bytes,
     S3Quota Quota
-);
+)
+{
+    /// <summary>Whether new data is compressed.</summary>
+    public bool IsCompressed { get; init; }
+
+    /// <summary>The bytes after compression, but before encryption and before replication or erasure coding.</summary>
+    public long StoredBytes { get; init; }
+}
 
 /// <summary>An object, or a common prefix, which has only a key.</summary>
 public sealed record S3ObjectInfo(string Key, long? Bytes, DateTimeOffset? Modified, string? Etag);
@@ -51,7 +58,11 @@ public sealed record S3ObjectInfo(string Key, long? Bytes, DateTimeOffset? Modif
 public sealed record S3ObjectPage(IReadOnlyList<S3ObjectInfo> Objects, bool IsTruncated);
 
 /// <summary>The usage of all buckets of a user.</summary>
-public sealed record S3UserUsage(string User, int Buckets, long Objects, long Bytes, S3Quota Quota);
+public sealed record S3UserUsage(string User, int Buckets, long Objects, long Bytes, S3Quota Quota)
+{
+    /// <inheritdoc cref="S3BucketInfo.StoredBytes"/>
+    public long StoredBytes { get; init; }
+}
 
 /// <summary>A multipart upload that has been neither completed nor aborted.</summary>
 public sealed record S3UploadInfo(

@@ -42,7 +42,13 @@ internal static class BucketCopyCommands
     }
 
     public static Command Create() =>
-        Group("bucket", "Copy buckets from and to other S3 services.", DefineCopy(), DefineForget());
+        Group(
+            "bucket",
+            "Copy buckets from and to other S3 services.",
+            DefineCopy(),
+            DefineForget(),
+            BucketCompressionCommands.Create()
+        );
 
     private static Command DefineCopy() =>
         Define(

@@ -167,20 +167,4 @@ internal static class EncryptionCommands
             : "all secrets of S3 and backups are sealed and readable, and no record is suspended";
         await cli.Show(lost, _ => [.. problems, summary]);
     }
-
-    /// <summary>Creates an argument that accepts one of two words, and whose value is true for the first.</summary>
-    private static Parameter<bool> Switch(string name, string description, string on, string off)
-    {
-        bool Parse(string text)
-        {
-            if (text != on && text != off)
-            {
-                throw Invalid(name, text, $"{on} or {off}");
-            }
-
-            return text == on;
-        }
-
-        return Value(name, description, Parse);
-    }
 }

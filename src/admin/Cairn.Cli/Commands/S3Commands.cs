@@ -300,20 +300,29 @@ internal static class S3Commands
         ];
 
     private static IEnumerable<string> FormatBuckets(IReadOnlyList<S3BucketInfo> buckets) =>
-        TextTable.Format("BUCKET|OWNER|VERSIONING|>OBJECTS|>SIZE|QUOTA", buckets, static bucket =>
+        TextTable.Format("BUCKET|OWNER|VERSIONING|COMPRESSION|>OBJECTS|>SIZE|>STORED|QUOTA", buckets, static bucket =>
             [
                 bucket.Name,
                 bucket.Owner,
                 bucket.Versioning,
+                bucket.IsCompressed ? "on" : "off",
                 bucket.Objects,
                 FormatBytes(bucket.Bytes),
+                FormatBytes(bucket.StoredBytes),
                 FormatQuota(bucket.Quota),
             ]
         );
 
     private static IEnumerable<string> FormatUsage(IReadOnlyList<S3UserUsage> users) =>
-        TextTable.Format("USER|>BUCKETS|>OBJECTS|>SIZE|QUOTA", users, static usage =>
-            [usage.User, usage.Buckets, usage.Objects, FormatBytes(usage.Bytes), FormatQuota(usage.Quota)]
+        TextTable.Format("USER|>BUCKETS|>OBJECTS|>SIZE|>STORED|QUOTA", users, static usage =>
+            [
+                usage.User,
+                usage.Buckets,
+                usage.Objects,
+                FormatBytes(usage.Bytes),
+                FormatBytes(usage.StoredBytes),
+                FormatQuota(usage.Quota),
+            ]
         );
 
     private static IEnumerable<string> FormatUploads(IReadOnlyList<S3UploadInfo> uploads) =>

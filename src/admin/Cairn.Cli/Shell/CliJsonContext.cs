@@ -121,6 +121,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<PgReport>))]
 [JsonSerializable(typeof(IReadOnlyList<PoolInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3BucketInfo>))]
+[JsonSerializable(typeof(S3BucketCompression))]
 [JsonSerializable(typeof(IReadOnlyList<S3BucketSettings>))]
 [JsonSerializable(typeof(IReadOnlyList<S3Endpoint>))]
 [JsonSerializable(typeof(IReadOnlyList<S3EventBacklog>))]

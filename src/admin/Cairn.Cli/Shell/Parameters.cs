@@ -208,6 +208,22 @@ internal static class Parameters
 
     public static AdminException Usage(string message) => new(ErrorCode.Usage, message);
 
+    /// <summary>Creates an argument that accepts one of two words, and whose value is true for the first.</summary>
+    public static Parameter<bool> Switch(string name, string description, string on, string off)
+    {
+        bool Parse(string text)
+        {
+            if (text != on && text != off)
+            {
+                throw Invalid(name, text, $"{on} or {off}");
+            }
+
+            return text == on;
+        }
+
+        return Value(name, description, Parse);
+    }
+
     public static AdminException Invalid(string what, string text, string expected) =>
         Usage($"invalid {what} '{text}': expected {expected}");
 

@@ -12,7 +12,8 @@ namespace Cairn.Buckets.Data;
 /// </summary>
 /// <remarks>
 /// A transfer keeps several reads or writes in flight while it can get large buffers from the budget. Otherwise it
-/// continues with one small buffer at a time. No read or write crosses the end of a piece.
+/// continues with one small buffer at a time. No read or write crosses the end of a piece. The data of a compressed
+/// blob is read and written only through <see cref="Compression.CompressingBlobStore"/>.
 /// </remarks>
 /// <param name="pool">
 /// The data pool. It is opened only when data is accessed, so that a bucket can be listed and emptied after its pool
@@ -32,6 +33,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     /// <summary>The epoch in which the bucket was opened, which was before anything was read from its index.</summary>
     public required Epoch OpenedIn { get; init; }
 
+    public BufferBudget Budget => budget;
+
     /// <summary>Reads a stream to its end, and stores it one chunk at a time.</summary>
     /// <remarks>
     /// A chunk in a large buffer is written in the background while the next is read. If the shared budget has no large
@@ -48,6 +51,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
             blob.IsEncrypted == (key is not null),
             $"blob {blob.Id} must be written with a key if and only if it is marked as encrypted"
         );
+        Invariant.Require(blob.Compression is null, $"blob {blob.Id} is marked as compressed, but has no frames");
 
         using SegmentCipher? cipher = key is null ? null : new(key, blob.Id);
 
@@ -380,7 +384,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     /// continue on the thread pool, where the simulator cannot follow.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private static async ValueTask<int> ReadUntilFullAsync(Stream source, Memory<byte> buffer, CancellationToken token)
+    internal static async ValueTask<int> ReadUntilFullAsync(Stream source, Memory<byte> buffer, CancellationToken token)
     {
         int total = 0;
         while (total < buffer.Length)
@@ -421,7 +425,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     }
 
     /// <summary>Returns the size of a blob after more bytes have been read, or throws if that is too large.</summary>
-    private static long AddWithinLimit(long size, int plainBytes, long maxSize)
+    internal static long AddWithinLimit(long size, int plainBytes, long maxSize)
     {
         if (plainBytes > maxSize - size)
         {

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Collections.Concurrent;
 using Cairn.Common;
 
@@ -14,13 +15,13 @@ internal sealed class BufferBudget(int buffers)
     public const int LargeBytes = 1 << 20;
 
     private readonly ConcurrentStack<byte[]> _free = new();
-    private readonly int _capacity = buffers;
-    private int _available = buffers;
+    private readonly long _capacityBytes = (long)buffers * LargeBytes;
+    private long _availableBytes = (long)buffers * LargeBytes;
 
     /// <summary>Reserves the memory of a large buffer, for a read that allocates its own buffer.</summary>
     public bool TryReserve()
     {
-        if (Interlocked.Decrement(ref _available) >= 0)
+        if (Interlocked.Add(ref _availableBytes, -LargeBytes) >= 0)
         {
             return true;
         }
@@ -30,11 +31,7 @@ internal sealed class BufferBudget(int buffers)
     }
 
     /// <summary>Undoes <see cref="TryReserve"/>.</summary>
-    public void Release()
-    {
-        int available = Interlocked.Increment(ref _available);
-        Invariant.Require(available <= _capacity, "a large buffer was released twice");
-    }
+    public void Release() => Release(LargeBytes);
 
     /// <summary>Returns a large buffer, or null if the budget is exhausted.</summary>
     public byte[]? TryRent()
@@ -62,5 +59,30 @@ internal sealed class BufferBudget(int buffers)
         BufferRelease.OnReleased(buffer);
         _free.Push(buffer);
         Release();
+    }
+
+    /// <summary>
+    /// Returns the one buffer for frames that a compressed transfer needs. That never fails, but it leaves less of the
+    /// budget for large buffers.
+    /// </summary>
+    public byte[] RentFrame(int minBytes)
+    {
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(minBytes);
+        Interlocked.Add(ref _availableBytes, -buffer.Length);
+        return buffer;
+    }
+
+    public void ReturnFrame(byte[] buffer)
+    {
+        // The plain data of an encrypted blob must not stay in a pooled buffer.
+        buffer.AsSpan().Clear();
+        BufferRelease.ReturnToSharedPool(buffer);
+        Release(buffer.Length);
+    }
+
+    private void Release(int bytes)
+    {
+        long availableBytes = Interlocked.Add(ref _availableBytes, bytes);
+        Invariant.Require(availableBytes <= _capacityBytes, "a buffer was released twice");
     }
 }

@@ -27,16 +27,17 @@ internal sealed class SegmentCipher(byte[] key, string blobId) : IDisposable
     /// <summary>The number of the last segment that has been encrypted.</summary>
     private long _lastEncrypted = -1;
 
-    /// <summary>Returns the size of a blob including the tags of its segments, if it is encrypted.</summary>
+    /// <summary>Returns the size of a blob after compression, including its tags if it is encrypted.</summary>
     public static long GetStoredSize(Blob blob)
     {
+        long size = blob.Compression?.EncodedSize ?? blob.Size;
         if (!blob.IsEncrypted)
         {
-            return blob.Size;
+            return size;
         }
 
-        long segments = (blob.Size + PlainBytes - 1) / PlainBytes;
-        return blob.Size + (segments * TagBytes);
+        long segments = (size + PlainBytes - 1) / PlainBytes;
+        return size + (segments * TagBytes);
     }
 
     /// <summary>Returns the ID from which the key of an encrypted blob is derived.</summary>

@@ -100,6 +100,7 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
     {
         to.CreatedMs = from.CreatedMs;
         to.Versioning = from.Versioning;
+        to.IsCompressed = from.IsCompressed;
         to.Quota = from.Quota?.Clone();
         to.Grants.Clear();
         to.Grants.Add(from.Grants);

@@ -1,4 +1,5 @@
 using System.Text;
+using Cairn.Buckets.Compression;
 using Cairn.Buckets.Index;
 
 namespace Cairn.Buckets.Export;
@@ -72,6 +73,18 @@ public static class ImportValidator
         );
         Require(version.Parts.All(static part => part.Size is >= 0 and <= 1L << 46), "has a part of an invalid size");
         Require(version.Parts.Sum(static part => part.Size) == attributes.Size, "differs in size from its parts");
+        Require(version.Parts.All(HasValidCompression), "has a part with an invalid compression");
+    }
+
+    private static bool HasValidCompression(PartDescription part)
+    {
+        if (part.Compression is null)
+        {
+            return true;
+        }
+
+        // Only encrypted data is transferred in compressed form.
+        return part.CipherId.Length > 0 && FrameLayout.IsValid(part.Size, part.Compression);
     }
 
     private static bool IsValidTime(long unixMs) =>

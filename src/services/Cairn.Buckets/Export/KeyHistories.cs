@@ -6,8 +6,9 @@ namespace Cairn.Buckets.Export;
 
 /// <summary>Exports and imports the versions of keys, with their IDs, times and all attributes.</summary>
 /// <remarks>
-/// Data is transferred as it is stored, so that of SSE-C and SSE-S3 stays encrypted, and no key is needed. Clients can
-/// read an imported SSE-S3 version only if the gateways have the master key that its attributes name.
+/// The data of SSE-C and SSE-S3 is transferred as it is stored, so it stays encrypted and compressed, and no key is
+/// needed. Clients can read an imported SSE-S3 version only if the gateways have the master key that its attributes
+/// name. Other data is transferred uncompressed, and an import compresses it if the bucket has compression.
 /// </remarks>
 public readonly struct KeyHistories(Bucket bucket)
 {
@@ -80,7 +81,7 @@ public readonly struct KeyHistories(Bucket bucket)
         }
 
         IReadOnlyList<Blob> blobs = await bucket.GetBlobsAsync(version.Content, token);
-        return Open([.. blobs.Select(GetStoredForm)], cipherKey: null, token);
+        return Open([.. blobs.Select(GetTransferredForm)], cipherKey: null, token);
     }
 
     /// <summary>Like <see cref="OpenAsync"/>, but returns the data as clients see it.</summary>
@@ -161,12 +162,35 @@ public readonly struct KeyHistories(Bucket bucket)
         }
     }
 
-    internal static long GetStoredSize(PartDescription part) =>
-        SegmentCipher.GetStoredSize(new Blob { Size = part.Size, IsEncrypted = part.CipherId.Length > 0 });
+    internal static long GetStoredSize(PartDescription part)
+    {
+        Blob blob = new()
+        {
+            Size = part.Size,
+            IsEncrypted = part.CipherId.Length > 0,
+            Compression = part.Compression,
+        };
+        return SegmentCipher.GetStoredSize(blob);
+    }
 
-    /// <summary>Returns a blob that has the same pieces, but is read and written without encryption.</summary>
-    internal static Blob GetStoredForm(Blob blob) =>
-        new(blob) { Size = SegmentCipher.GetStoredSize(blob), IsEncrypted = false };
+    /// <summary>
+    /// Returns a copy of a blob that has the same pieces, and can be read and written without a key. The data of an
+    /// encrypted blob is then what is in those pieces.
+    /// </summary>
+    internal static Blob GetTransferredForm(Blob blob)
+    {
+        if (!blob.IsEncrypted)
+        {
+            return blob.Clone();
+        }
+
+        return new Blob(blob)
+        {
+            Size = SegmentCipher.GetStoredSize(blob),
+            IsEncrypted = false,
+            Compression = null,
+        };
+    }
 
     private ChunkStream Open(IReadOnlyList<Blob> blobs, byte[]? cipherKey, CancellationToken token)
     {
@@ -189,6 +213,7 @@ public readonly struct KeyHistories(Bucket bucket)
                 Size = blob.Size,
                 Checksum = blob.Checksum,
                 CipherId = blob.IsEncrypted ? SegmentCipher.GetCipherId(blob) : "",
+                Compression = blob.IsEncrypted ? blob.Compression?.Clone() : null,
             };
             description.Parts.Add(part);
         }

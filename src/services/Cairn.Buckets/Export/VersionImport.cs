@@ -5,9 +5,9 @@ namespace Cairn.Buckets.Export;
 
 /// <summary>Stores the data of one imported version, and commits it.</summary>
 /// <remarks>
-/// The sizes of all parts are known in advance. So one pending garbage entry covers all of the data, and a manifest is
-/// written before the parts that it lists. Unlike a multipart upload, an import that is killed leaves nothing that a
-/// client would have to abort.
+/// The greatest sizes of all parts are known in advance. So one pending garbage entry covers all of the data, as
+/// <see cref="ImportPlan"/> describes. Unlike a multipart upload, an import that is killed leaves nothing that a client
+/// would have to abort.
 /// </remarks>
 internal sealed class VersionImport(Bucket bucket, string key, VersionDescription version)
 {
@@ -47,16 +47,9 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
     private async Task RunAsync(Stream data, Committer commit, CancellationToken token)
     {
         Content parts = new() { Blobs = { version.Parts.Select(CreateBlob) } };
-        byte[]? manifest = parts.Blobs.Count > bucket.Store.Options.InlineParts ? parts.ToByteArray() : null;
-        Content content = manifest is null
-            ? parts
-            : new Content
-            {
-                Manifest = new Blob { Id = bucket.Store.Options.NewId(), Size = manifest.Length },
-            };
+        ImportPlan plan = new(parts, bucket.Store.Options);
 
-        // The garbage entry is named after the first blob that is in the data pool, if there is one.
-        string? garbageId = (content.Manifest ?? parts.Blobs.FirstOrDefault(static blob => !blob.HasInline))?.Id;
+        string? garbageId = plan.GarbageId;
         string[] garbageNames = garbageId is null ? [] : [IndexNames.Format(Space.Garbage, key, garbageId)];
         if (garbageId is not null)
         {
@@ -66,12 +59,7 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
         bool hasStartedCommit = false;
         try
         {
-            if (manifest is not null)
-            {
-                await WriteAsync(content.Manifest!, new MemoryStream(manifest), cipherKey: null, token);
-            }
-
-            await WritePartsAsync(parts, data, token);
+            await WriteBlobsAsync(plan, data, token);
             hasStartedCommit = true;
             await commit([.. VersionRules.GetNames(key, Attributes.Id), .. garbageNames], Insert);
         }
@@ -81,13 +69,15 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
             throw;
         }
 
-        await bucket.Blobs.RequireIntactAfterCommitAsync(_written);
+        // A first manifest that has been replaced is garbage, and may already have been collected.
+        IReadOnlyList<Blob> committed = plan.FinalManifest is null ? _written : _written[1..];
+        await bucket.Blobs.RequireIntactAfterCommitAsync(committed);
 
         void AddPendingGarbage(KeyTransaction entries)
         {
             GarbageRecord garbage = new()
             {
-                Content = content,
+                Content = plan.GetPendingContent(),
                 SinceMs = bucket.Store.NowMs,
                 IsPending = true,
             };
@@ -105,7 +95,11 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
                 Bucket.RemovePendingGarbage(entries, new Blob { Id = garbageId });
             }
 
-            ObjectRecord record = new(Attributes) { Content = Attributes.IsDeleteMarker ? null : content };
+            ObjectRecord record = new(Attributes)
+            {
+                Content = Attributes.IsDeleteMarker ? null : plan.GetFinalContent(),
+            };
+            plan.DiscardReplacedManifest(entries, bucket.Store.NowMs);
             entries.Insert(record, bucket.Store.NowMs);
             return true;
         }
@@ -173,7 +167,35 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
             blob.Inline = ByteString.Empty;
         }
 
+        if (part.CipherId.Length > 0)
+        {
+            blob.Compression = part.Compression?.Clone();
+        }
+        else if (!blob.HasInline)
+        {
+            blob.Compression = bucket.PlanCompression(part.Size);
+        }
+
         return blob;
+    }
+
+    private async Task WriteBlobsAsync(ImportPlan plan, Stream data, CancellationToken token)
+    {
+        if (plan.FirstManifest is not null)
+        {
+            await WriteAsync(plan.FirstManifest, new MemoryStream(plan.FirstManifestData), cipherKey: null, token);
+        }
+
+        await WritePartsAsync(plan.Parts, data, token);
+        if (plan.FinalManifest is not null)
+        {
+            await WriteFinalManifestAsync(plan.FinalManifest, plan.Parts, token);
+        }
+
+        if (await bucket.Blobs.FindLostAsync(_written, token) is not null)
+        {
+            throw new S3Exception(S3Error.RequestTimeout, "An earlier part of the version is no longer stored.");
+        }
     }
 
     private async Task WritePartsAsync(Content parts, Stream data, CancellationToken token)
@@ -181,19 +203,32 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
         foreach (Blob blob in parts.Blobs)
         {
             // Data that is already encrypted is written as if it were not, with the size that it has with its tags.
-            Blob written = CipherKey is null ? KeyHistories.GetStoredForm(blob) : blob.Clone();
+            Blob written = CipherKey is null ? KeyHistories.GetTransferredForm(blob) : blob.Clone();
             await WriteAsync(written, new SectionStream(data, written.Size), CipherKey, token);
             if (blob.HasInline)
             {
                 blob.Inline = written.Inline;
             }
+
+            if (ImportPlan.WillCompress(blob))
+            {
+                blob.Compression = written.Compression;
+            }
         }
 
         await RequireEndAsync(data, token);
-        if (await bucket.Blobs.FindLostAsync(_written, token) is not null)
-        {
-            throw new S3Exception(S3Error.RequestTimeout, "An earlier part of the version is no longer stored.");
-        }
+    }
+
+    private async Task WriteFinalManifestAsync(Blob manifest, Content parts, CancellationToken token)
+    {
+        byte[] serialized = parts.ToByteArray();
+        Invariant.Require(
+            serialized.Length <= manifest.Size,
+            $"the manifest {manifest.Id} of key '{key}' would have pieces that its garbage entry does not cover"
+        );
+
+        manifest.Size = serialized.Length;
+        await WriteAsync(manifest, new MemoryStream(serialized), cipherKey: null, token);
     }
 
     private async Task WriteAsync(Blob blob, Stream data, byte[]? cipherKey, CancellationToken token)
@@ -204,7 +239,7 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
         }
 
         long size = blob.Size;
-        await bucket.Blobs.WriteAsync(blob, data, cipherKey, token);
+        await bucket.PlainBlobs.WriteAsync(blob, data, cipherKey, token);
         Invariant.Require(blob.Size == size, $"blob {blob.Id} of key '{key}' has {blob.Size} bytes instead of {size}");
     }
 

@@ -542,6 +542,13 @@ internal readonly struct ShardEditor(ShardMap map)
         };
         ObjectOperation activate = WhileFilling();
         AddActivation(activate, targetHeader, copied);
+        if (copied.SavedBytes == 0)
+        {
+            // The savings of the copied entries may cancel each other out. A full cluster could then refuse to create
+            // this counter when one of them is deleted.
+            activate.AddOmap(BucketUsage.SavedName, 0);
+        }
+
         return activate;
     }
 

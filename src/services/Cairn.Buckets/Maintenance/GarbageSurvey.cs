@@ -1,3 +1,4 @@
+using Cairn.Buckets.Compression;
 using Cairn.Buckets.Index;
 
 namespace Cairn.Buckets.Maintenance;
@@ -49,9 +50,19 @@ public sealed class GarbageSurvey(BucketMaintenance maintenance, MaintainedBucke
         return slice.Next is not null;
     }
 
-    /// <summary>Returns the size of an entry's data. For an upload that was not committed, it is an upper bound.</summary>
-    internal static long GetBytes(GarbageRecord garbage) =>
-        garbage.PartsBytes + (garbage.Content?.Blobs.Sum(static blob => blob.Size) ?? 0);
+    /// <summary>
+    /// Returns the size of an entry's data after compression. For an uncommitted upload, it is an upper bound.
+    /// </summary>
+    internal static long GetBytes(GarbageRecord garbage)
+    {
+        if (garbage.Content is null)
+        {
+            return garbage.PartsBytes;
+        }
+
+        long plainBytes = garbage.PartsBytes + garbage.Content.Blobs.Sum(static blob => blob.Size);
+        return plainBytes - garbage.Content.GetSavedBytes();
+    }
 
     private void Count(IndexEntry entry)
     {

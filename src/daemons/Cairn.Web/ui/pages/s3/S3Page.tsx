@@ -43,9 +43,11 @@ function BucketsCard({ buckets }: Api["S3Overview"]) {
     linkColumn("Bucket", "s3", (bucket) => bucket.name),
     { title: "Owner", value: (bucket) => bucket.owner },
     { title: "Versioning", value: (bucket) => bucket.versioning },
+    { title: "Compression", value: (bucket) => (bucket.is_compressed ? "on" : "off") },
     { title: "Quota", value: (bucket) => describeQuota(bucket.quota) },
     countColumn("Objects", (bucket) => bucket.objects),
     bytesColumn("Size", (bucket) => bucket.bytes),
+    bytesColumn("Stored", (bucket) => bucket.stored_bytes),
   ];
 
   function renderActions(selected: Bucket[]) {
