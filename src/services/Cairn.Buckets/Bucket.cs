@@ -122,6 +122,10 @@ public sealed class Bucket
     public Task<BucketListing> ListAsync(ListingQuery query, CancellationToken token) =>
         BucketListing.ReadAsync(Index, query, token);
 
+    /// <summary>Waits until the shard that owns a key answers. It reads none of the shard's entries.</summary>
+    public Task WaitForShardAsync(string key, CancellationToken token) =>
+        Index.Map.ReadAsync(key, addSteps: null, token);
+
     /// <summary>Counts the objects and bytes exactly, with one read for each shard.</summary>
     /// <param name="publish">Whether to update the total for quotas too.</param>
     public async Task<BucketUsage> GetUsageAsync(bool publish, CancellationToken token)
@@ -720,7 +724,7 @@ public sealed class Bucket
         if (hasUsageChanged)
         {
             // This rereads the shard's usage and updates the bucket's total. The commit is done, so it is not canceled.
-            await Index.Map.PublishAsync(shardId, CancellationToken.None);
+            await Index.Map.Usage.PublishAsync(shardId, delta);
             if (Quotas.HasOwnerQuota)
             {
                 await Store.RefreshUserUsageAsync(Record);

@@ -23,6 +23,9 @@ public sealed record ListingQuery(
     string AfterId = ""
 )
 {
+    /// <summary>Is called before each read of a shard, with one of that shard's keys.</summary>
+    public Action<string>? OnShardRead { get; init; }
+
     /// <summary>Returns the common prefix that a key is rolled up into, or null if the key itself is listed.</summary>
     internal string? GetCommonPrefix(string key)
     {
@@ -58,7 +61,10 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
         string after = await GetStartPositionAsync(index, query, token);
 
         // The cursor reads the kinds of entry (spaces) that this listing shows, and a few extra to detect truncation.
-        IndexCursor cursor = new(index.Map, GetSpaces(query.Kind), query.Prefix, after, query.Max + SpareEntries);
+        IndexCursor cursor = new(index.Map, GetSpaces(query.Kind), query.Prefix, after, query.Max + SpareEntries)
+        {
+            OnShardRead = query.OnShardRead,
+        };
 
         List<ListedItem> items = [];
 

@@ -24,9 +24,10 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     private readonly BoundedCache<ShardMap> _maps = new(CachedShardMaps);
     private readonly BufferBudget _buffers = new(options.LargeBuffers);
+    private readonly PgOutages _outages = new(client, pool);
     private UserUsageCache? _userUsage;
 
-    public S3Catalog Catalog { get; } = new(client, pool);
+    public S3Catalog Catalog { get; } = new(client, pool, options);
 
     public UserDirectory Users => new(Catalog, options);
 
@@ -61,8 +62,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         {
             PoolContext pool = await client.OpenPoolAsync(Name, token);
             BucketStore store = new(client, pool, options);
-            byte[]? settings = await store.Catalog.ReadAsync(S3Catalog.Settings, token);
-            if (settings is not null)
+            if (await store.Catalog.HasSettingsAsync(token))
             {
                 return store;
             }
@@ -155,7 +155,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     /// <summary>Keeps the cached usage of a user's buckets current with this process's own commits.</summary>
     internal Task RefreshUserUsageAsync(BucketRecord bucket) =>
-        UserUsage.RefreshAsync(bucket.Owner, bucket.Id, async () => await GetMap(bucket).GetTotalAsync(default));
+        UserUsage.RefreshAsync(bucket.Owner, bucket.Id, () => GetMap(bucket).Usage.GetAsync(default));
 
     /// <summary>Returns what can still be added to a bucket under its own quota and its owner's.</summary>
     internal async Task<BucketUsage> GetHeadroomAsync(BucketRecord bucket, UserRecord? owner, CancellationToken token)
@@ -171,7 +171,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         BucketUsage own = default;
         if (quotas.HasAny)
         {
-            own = await GetMap(bucket).GetTotalAsync(token);
+            own = await GetMap(bucket).Usage.GetAsync(token);
         }
 
         return quotas.GetHeadroom(bucketUsage: own, ownerUsage: own + otherBuckets);
@@ -247,9 +247,27 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         owner.Buckets--;
         transaction.Set(S3Catalog.Users + owner.Name, owner);
         transaction.Remove(S3Catalog.Buckets + current.Name);
-        transaction.Set(S3Catalog.Orphans + current.Id, new OrphanRecord { Bucket = current });
+        transaction.Set(S3Catalog.Orphans + current.Id, CreateOrphan(current));
         transaction.Remove(S3Catalog.GetOwnedPrefix(owner.Name) + current.Name);
         return true;
+    }
+
+    /// <summary>
+    /// Describes the index of a removed bucket. An orphan counts toward no limit, so of the configuration it keeps only
+    /// the endpoints to which its remaining events are sent.
+    /// </summary>
+    private static OrphanRecord CreateOrphan(BucketRecord removed)
+    {
+        BucketRecord kept = removed.Clone();
+        kept.Documents.Clear();
+        kept.Grants.Clear();
+        kept.Notifications.Clear();
+        foreach (string endpoint in removed.Notifications.Select(static rule => rule.Endpoint).Distinct())
+        {
+            kept.Notifications.Add(new NotificationRule { Endpoint = endpoint });
+        }
+
+        return new OrphanRecord { Bucket = kept };
     }
 
     /// <summary>
@@ -288,7 +306,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     private ShardMap GetMap(BucketRecord bucket) =>
-        _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, new KnownLosses(client), bucket.Id, options));
+        _maps.Find(bucket.Id)
+        ?? _maps.Add(bucket.Id, new ShardMap(pool, new KnownLosses(client), _outages, bucket.Id, options));
 
     /// <summary>
     /// Reads the usage of all buckets of a user. The scan cannot be canceled, because requests share it.
@@ -304,13 +323,28 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
                 BucketRecord? bucket = await view.FindBucketAsync(owned.Name, CancellationToken.None);
                 if (bucket?.Owner == user)
                 {
-                    await RefreshUserUsageAsync(bucket);
+                    await ScanBucketAsync(bucket);
                 }
             }
             catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
             {
                 // The bucket has just been removed.
             }
+        }
+    }
+
+    /// <summary>
+    /// Reads the usage of one bucket for a scan. If that is unknown and the bucket's root does not answer, the bucket
+    /// counts as empty until it does, because the user's other buckets must not wait for it.
+    /// </summary>
+    private async Task ScanBucketAsync(BucketRecord bucket)
+    {
+        ShardMap map = GetMap(bucket);
+        bool mayWaitForRoot = !map.Usage.IsKnown;
+        Task refresh = RefreshUserUsageAsync(bucket);
+        if (!mayWaitForRoot || await _outages.EndsPromptlyAsync(map.GetName(ShardMap.RootId), refresh))
+        {
+            await refresh;
         }
     }
 }

@@ -198,6 +198,30 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
         Assert.Equal(["bucket/photos"], await ListEntriesAsync(S3Catalog.Buckets));
     }
 
+    [Fact]
+    public async Task The_lockout_discards_what_the_thief_has_planted_in_the_mirrors_and_in_the_log()
+    {
+        UserRecord planted = new() { Name = "mallory" };
+        foreach (string mirror in CatalogMirrors.Names)
+        {
+            await _store.Pool.SetOmapAsync(mirror, [new(S3Catalog.Users + planted.Name, planted.ToByteArray())]);
+        }
+
+        byte[] lastPosition = "0ffffffffffff00000000000"u8.ToArray();
+        await _store.Pool.SetOmapAsync("catalog", [new(CatalogLog.Head, lastPosition)]);
+
+        await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
+
+        await using CairnClient client = await _cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(client, new BucketOptions(), default);
+        string[]? users = await CatalogTests.ListMirroredAsync(client, store, S3Catalog.Users);
+        Assert.Equal("user/alice", Assert.Single(users!));
+        Assert.Empty((await CatalogTests.ListMirroredAsync(client, store, S3Catalog.Keys))!);
+
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        Assert.InRange(CatalogLog.GetSequence(view.Position), 1, 100);
+    }
+
     private async Task<List<string>> ListEntriesAsync(string prefix)
     {
         await using CairnClient client = await _cluster.ConnectAsync();

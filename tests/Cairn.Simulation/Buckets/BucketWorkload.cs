@@ -1,4 +1,5 @@
 using Cairn.Buckets;
+using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Events;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
@@ -35,6 +36,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
     private SeededRandom _random = null!;
     private BucketOptions _options = null!;
     private KeyOperations? _keys;
+    private CatalogOperations _catalog = null!;
     private BucketRecord? _bucket;
 
     /// <summary>Null in the runs whose bucket has no notification rule.</summary>
@@ -59,6 +61,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         _random = random;
         _untilUs = untilUs;
         _keys = new KeyOperations(simCluster, random, isVersioned);
+        _catalog = new CatalogOperations(simCluster, random, _keys);
         _events = random.NextBool(0.5) ? new EventHistory() : null;
         _options = new()
         {
@@ -243,6 +246,11 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             return true;
         }
 
+        if (CatalogMirrors.Names.Contains(left.Name))
+        {
+            return true;
+        }
+
         if (!_mayLeak)
         {
             return false;
@@ -278,6 +286,8 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             Repeat(process, maxGapUs: 800_000, () => RunRequestAsync(store));
             Repeat(process, maxGapUs: 3_000_000, () => RunMaintenanceAsync(store, store.NowMs));
             Repeat(process, maxGapUs: 2_000_000, () => RaceRemovalAsync(store));
+            Repeat(process, maxGapUs: 3_000_000, () => _catalog.WriteAsync(store));
+            Repeat(process, maxGapUs: 1_000_000, () => _catalog.ReadAsync(process, store));
             if (_events is not null)
             {
                 Repeat(process, maxGapUs: 1_000_000, () => _events.DeliverAsync(store.Open(_bucket!)));

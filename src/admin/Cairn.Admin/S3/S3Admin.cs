@@ -603,7 +603,35 @@ public sealed class S3Admin
             usage.Add(new S3UserUsage(user.Name, owned.Count(), objects, bytes, user.Quota) { StoredBytes = stored });
         }
 
-        return usage;
+        return await RunAsync(store => AddConfigSizesAsync(store, usage, cancellationToken), cancellationToken);
+    }
+
+    private static async Task<List<S3UserUsage>> AddConfigSizesAsync(
+        BucketStore store,
+        List<S3UserUsage> usage,
+        CancellationToken token
+    )
+    {
+        Dictionary<string, long> sizes = [];
+        await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token))
+        {
+            sizes[bucket.Owner] = sizes.GetValueOrDefault(bucket.Owner) + BucketConfigQuota.GetSize(bucket);
+        }
+
+        Dictionary<string, long> limits = [];
+        await foreach (UserRecord user in store.Catalog.ListUsersAsync(token))
+        {
+            limits[user.Name] = BucketConfigQuota.GetLimit(user);
+        }
+
+        return [.. usage.Select(AddSizes)];
+
+        S3UserUsage AddSizes(S3UserUsage user) =>
+            user with
+            {
+                ConfigBytes = sizes.GetValueOrDefault(user.User),
+                MaxConfigBytes = limits.GetValueOrDefault(user.User),
+            };
     }
 
     /// <summary>Lists up to 1000 objects and common prefixes of a bucket, with "/" as the delimiter.</summary>
@@ -857,6 +885,10 @@ public sealed class S3Admin
         user.Email = settings.Email ?? user.Email;
         user.MaxBuckets = settings.MaxBuckets ?? user.MaxBuckets;
         user.IsSuspended = settings.IsSuspended ?? user.IsSuspended;
+        if (settings.MaxConfigBytes is not null)
+        {
+            user.MaxConfigBytes = settings.MaxConfigBytes.Value;
+        }
     }
 
     private static S3User Describe(UserRecord user) =>

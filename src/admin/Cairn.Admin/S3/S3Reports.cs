@@ -27,7 +27,14 @@ public sealed record S3UserSettings(
     string? Email = null,
     int? MaxBuckets = null,
     bool? IsSuspended = null
-);
+)
+{
+    /// <summary>
+    /// The limit in bytes on the documents and ACLs of all buckets of the user. Until it is set, it is 4 MiB, or the
+    /// user's quota on the size if that is less, but at least 64 KiB.
+    /// </summary>
+    public long? MaxConfigBytes { get; init; }
+}
 
 /// <summary>An access key with its secret.</summary>
 public sealed record S3Credentials(string User, string AccessKey, string SecretKey);
@@ -62,6 +69,12 @@ public sealed record S3UserUsage(string User, int Buckets, long Objects, long By
 {
     /// <inheritdoc cref="S3BucketInfo.StoredBytes"/>
     public long StoredBytes { get; init; }
+
+    /// <summary>The size of the documents and ACLs of the buckets.</summary>
+    public long ConfigBytes { get; init; }
+
+    /// <summary>The limit on <see cref="ConfigBytes"/> that is in effect.</summary>
+    public long MaxConfigBytes { get; init; }
 }
 
 /// <summary>A multipart upload that has been neither completed nor aborted.</summary>

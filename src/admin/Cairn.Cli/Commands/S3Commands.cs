@@ -25,11 +25,19 @@ internal static class S3Commands
                 "Number of buckets that the user can own. Initially 1000.",
                 int.MaxValue
             );
-            return Combine([name, email, buckets], cli => new S3UserSettings(
+            Parameter<long?> configSize = Value<long?>(
+                "--max-config-size BYTES",
+                "Limit on the policies, rules and ACLs of all buckets. Initially 4 MiB, or the quota if that is less.",
+                static text => ParseBytes(text)
+            );
+            return Combine([name, email, buckets, configSize], cli => new S3UserSettings(
                 name.Get(cli),
                 email.Get(cli),
                 (int?)buckets.Get(cli)
-            ));
+            )
+            {
+                MaxConfigBytes = configSize.Get(cli),
+            });
         }
     }
 
@@ -314,7 +322,7 @@ internal static class S3Commands
         );
 
     private static IEnumerable<string> FormatUsage(IReadOnlyList<S3UserUsage> users) =>
-        TextTable.Format("USER|>BUCKETS|>OBJECTS|>SIZE|>STORED|QUOTA", users, static usage =>
+        TextTable.Format("USER|>BUCKETS|>OBJECTS|>SIZE|>STORED|QUOTA|>CONFIG", users, static usage =>
             [
                 usage.User,
                 usage.Buckets,
@@ -322,6 +330,7 @@ internal static class S3Commands
                 FormatBytes(usage.Bytes),
                 FormatBytes(usage.StoredBytes),
                 FormatQuota(usage.Quota),
+                $"{FormatBytes(usage.ConfigBytes)}/{FormatBytes(usage.MaxConfigBytes)}",
             ]
         );
 

@@ -131,9 +131,7 @@ internal static class ListingApi
         string delimiter = GetText(call, "delimiter");
         ListingQuery query = new(kind, max, prefix, delimiter, afterKey, afterId);
 
-        // A page can take megabytes, and only a limited number of requests may use that much memory at once.
-        await call.ReserveMemoryAsync();
-        BucketListing page = await call.Bucket.ListAsync(query, call.Token);
+        BucketListing page = await ListingReader.ReadAsync(call, query);
 
         IEnumerable<string> users = GetUsers(call.Config, page).Where(static user => user != "");
         Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, users);

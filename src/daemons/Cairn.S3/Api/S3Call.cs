@@ -107,6 +107,13 @@ internal sealed class S3Call : IDisposable
         }
     }
 
+    /// <summary>Gives up the right that <see cref="ReserveMemoryAsync"/> has obtained.</summary>
+    public void ReleaseMemory()
+    {
+        _reservation?.Dispose();
+        _reservation = null;
+    }
+
     /// <summary>Finds the version that the request names, and authorizes an action on it.</summary>
     public async Task<ObjectRecord> GetObjectAsync(string action)
     {

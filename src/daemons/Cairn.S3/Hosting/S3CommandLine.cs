@@ -205,6 +205,7 @@ internal static class S3CommandLine
         await host.WaitUntilStoppedAsync(
             server.WaitForShutdownAsync(stopping),
             eventSurvey.RunAsync(stopping),
+            store.Catalog.RepairMirrorsAsync(stopping),
             problems.RunAsync(
                 check: monitors => RefreshAndFindProblemsAsync(monitors, clock, masterKeys, backlog, stopping),
                 stopping
@@ -265,6 +266,14 @@ internal static class S3CommandLine
         {
             OperationTimeout = TimeSpan.FromSeconds(30),
             TlsDirectory = config.TlsDirectory,
+
+            // With the usual limits, the requests that wait for one dead PG would make all others queue behind them. The
+            // gateway limits its connections and buffers itself, and a read of an index reserves far more than it gets.
+            Settings = new Dictionary<string, string>
+            {
+                ["objecter_inflight_ops"] = "65536",
+                ["objecter_inflight_op_bytes"] = "8GiB",
+            },
         };
     }
 

@@ -12,19 +12,35 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
     /// </summary>
     private const int MaxRecordBytes = 200 << 10;
 
-    /// <summary>The comparisons and the changes, in the order in which they were requested.</summary>
-    public ObjectOperation Operation { get; } = new ObjectOperation().AssertExists();
+    /// <summary>The stored values of the entries that have been read. Null stands for a missing entry.</summary>
+    private readonly SortedDictionary<string, byte[]?> _read = new(StringComparer.Ordinal);
 
-    public bool HasChanges { get; private set; }
+    /// <summary>The new values of the entries that are changed. Null stands for a removal.</summary>
+    private readonly SortedDictionary<string, byte[]?> _changed = new(StringComparer.Ordinal);
 
-    /// <summary>Reads an entry, which can be missing, and makes the transaction conditional on the result.</summary>
+    public bool HasChanges => _changed.Count > 0;
+
+    public IEnumerable<string> ChangedNames => _changed.Keys;
+
+    /// <summary>
+    /// Reads an entry, which can be missing, and makes the transaction conditional on the result. It returns the stored
+    /// record, regardless of this transaction's changes.
+    /// </summary>
     public async Task<T?> GetAsync<T>(string name)
         where T : class, IMessage, new()
     {
-        byte[]? raw = await catalog.ReadAsync(name, token);
-        Operation.CompareOmap(name, ValueComparison.Equal, raw);
+        if (!_read.TryGetValue(name, out byte[]? raw))
+        {
+            raw = await catalog.ReadAsync(name, token);
+            _read[name] = raw;
+        }
+
         return S3Catalog.Parse<T>(raw);
     }
+
+    /// <summary>Returns the new record of one of the <see cref="ChangedNames"/>, or null if it is removed.</summary>
+    public T? GetChanged<T>(string name)
+        where T : class, IMessage, new() => S3Catalog.Parse<T>(_changed[name]);
 
     /// <exception cref="S3Exception">The user does not exist, or is not the one that was looked up.</exception>
     public async Task<UserRecord> GetUserAsync(ResourceReference reference)
@@ -63,8 +79,6 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
 
     public void Set(string name, IMessage record)
     {
-        HasChanges = true;
-
         byte[] raw = record.ToByteArray();
         if (raw.Length > MaxRecordBytes)
         {
@@ -74,12 +88,31 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
             );
         }
 
-        Operation.SetOmap([new(name, raw)]);
+        _changed[name] = raw;
     }
 
-    public void Remove(string name)
+    public void Remove(string name) => _changed[name] = null;
+
+    /// <summary>
+    /// Adds the comparisons, and then the changes. In that order, they prove to a full OSD what the changes free.
+    /// </summary>
+    public void AddTo(ObjectOperation operation)
     {
-        HasChanges = true;
-        Operation.RemoveOmapKeys([name]);
+        foreach ((string name, byte[]? raw) in _read)
+        {
+            operation.CompareOmap(name, ValueComparison.Equal, raw);
+        }
+
+        foreach ((string name, byte[]? raw) in _changed)
+        {
+            if (raw is null)
+            {
+                operation.RemoveOmapKeys([name]);
+            }
+            else
+            {
+                operation.SetOmap([new(name, raw)]);
+            }
+        }
     }
 }

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Cairn.Buckets.Losses;
 using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Losses;
@@ -8,12 +7,14 @@ namespace Cairn.Buckets.Catalog;
 
 /// <summary>
 /// The users, access keys and buckets. They are the omap of one object, so any change to them is one atomic operation,
-/// and that object's version shows a gateway whether its cache is current.
+/// and that object's version shows a gateway whether its cache is current. While its PG is down, views and listings use
+/// the <see cref="CatalogMirrors"/>, and changes wait.
 /// </summary>
 public sealed class S3Catalog
 {
     // These are the name of the settings entry, and the prefixes of the names of all other entries.
     internal const string Settings = "settings";
+    internal const string ConfigSizes = "config-size/";
     internal const string Users = "user/";
     internal const string RemovedUsers = "removed-user/";
     internal const string Emails = "email/";
@@ -23,37 +24,28 @@ public sealed class S3Catalog
     internal const string Owned = "owned/";
     internal const string Orphans = "orphan/";
 
-    /// <summary>Makes an await ignore the outcome of its task, and yield even if that task has already ended.</summary>
-    private const ConfigureAwaitOptions IgnoreFailureAndYield =
-        ConfigureAwaitOptions.SuppressThrowing
-        | ConfigureAwaitOptions.ForceYielding
-        | ConfigureAwaitOptions.ContinueOnCapturedContext;
-
     internal static readonly string ObjectName = ServiceObject.S3Catalog.Name;
 
-    private readonly Lock _gate = new();
+    /// <summary>The number of entries that a listing reads at once.</summary>
+    private const int PageEntries = 1000;
+
     private readonly CairnClient _client;
     private readonly PoolContext _pool;
-    private readonly KnownLosses _losses;
+    private readonly BucketOptions _options;
+    private readonly CatalogMirrors _mirrors;
+    private readonly CatalogWriter _writer;
+    private readonly CatalogReader _reader;
+    private readonly CatalogViews _views;
 
-    /// <summary>The last refresh that has begun to read. It may miss the changes that a new caller must see.</summary>
-    private Task<S3CatalogView>? _running;
-
-    /// <summary>
-    /// The refresh that waits for the running one. It has read nothing yet, so new callers can share it.
-    /// </summary>
-    private Task<S3CatalogView>? _queued;
-
-    private S3CatalogView? _view;
-
-    /// <summary>The last loss when <see cref="_view"/> was created.</summary>
-    private uint _viewLastLoss;
-
-    internal S3Catalog(CairnClient client, PoolContext pool)
+    internal S3Catalog(CairnClient client, PoolContext pool, BucketOptions options)
     {
         _client = client;
         _pool = pool;
-        _losses = new KnownLosses(client);
+        _options = options;
+        _mirrors = new CatalogMirrors(client, pool);
+        _writer = new CatalogWriter(pool, options);
+        _reader = new CatalogReader(client, pool, _mirrors);
+        _views = new CatalogViews(client, pool, _reader);
     }
 
     /// <summary>Whether the access keys of release 0.1 have been sealed, so that no plain secret is accepted.</summary>
@@ -94,14 +86,14 @@ public sealed class S3Catalog
     /// <summary>
     /// Returns a view that includes every change that completed before this call. Concurrent callers share one read.
     /// </summary>
-    public Task<S3CatalogView> GetViewAsync()
-    {
-        lock (_gate)
-        {
-            _queued ??= RefreshAsync(_running ?? Task.CompletedTask);
-            return _queued;
-        }
-    }
+    public Task<S3CatalogView> GetViewAsync() => _views.GetAsync();
+
+    /// <summary>
+    /// Keeps building the mirrors that are missing, and updating those that a change has left behind, until the token is
+    /// canceled. Failures go to <see cref="BucketOptions.OnDeferred"/>.
+    /// </summary>
+    public Task RepairMirrorsAsync(CancellationToken token) =>
+        _mirrors.RepairContinuouslyAsync(_options.OnDeferred, token);
 
     /// <summary>
     /// Creates the catalog if necessary, and returns the ID of the pool for new buckets, or 0 if there is none yet.
@@ -112,6 +104,12 @@ public sealed class S3Catalog
 
         byte[]? raw = await ReadAsync(Settings, token);
         SettingsRecord? settings = Parse<SettingsRecord>(raw);
+        if (settings is null)
+        {
+            // A thief who has removed the settings may also have forged the log, and a lockout needs the settings.
+            await _writer.ClearLogAsync(token);
+        }
+
         return settings?.DataPool ?? 0;
     }
 
@@ -142,6 +140,18 @@ public sealed class S3Catalog
         int count = 0;
         await foreach ((string name, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, new OmapQuery(), token))
         {
+            if (CatalogLog.IsLogEntry(name))
+            {
+                continue;
+            }
+
+            // No command shows the stored counts, so a forged one would stay unseen. They are computed again when needed.
+            if (name.StartsWith(ConfigSizes, StringComparison.Ordinal))
+            {
+                await _pool.RemoveOmapKeysAsync(ObjectName, [name], token);
+                continue;
+            }
+
             IMessage? record = TryParseEntry(name, raw);
             if (record is null || !IsConsistent(name, record, bucketIds))
             {
@@ -154,6 +164,7 @@ public sealed class S3Catalog
             }
         }
 
+        await PublishDirectWritesAsync(token);
         return count;
     }
 
@@ -188,8 +199,7 @@ public sealed class S3Catalog
         [EnumeratorCancellation] CancellationToken token
     )
     {
-        OmapQuery query = new() { Prefix = Keys, After = Keys };
-        await foreach ((string name, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, query, token))
+        await foreach ((string name, byte[] raw) in ListEntriesAsync(Keys, after: "", token))
         {
             yield return new(name[Keys.Length..], AccessKeyRecord.Parser.ParseFrom(raw));
         }
@@ -247,7 +257,39 @@ public sealed class S3Catalog
         return record;
     }
 
-    /// <summary>Reads an entry without using the cache, or returns null if it is missing.</summary>
+    /// <summary>Whether the settings exist. They are not parsed, so that a lockout can remove damaged ones.</summary>
+    internal async Task<bool> HasSettingsAsync(CancellationToken token)
+    {
+        CatalogReading reading = await _reader.ReadAsync(static read => read.GetOmapKeys([Settings]), token);
+        return reading.Output.Entries.Count > 0;
+    }
+
+    /// <summary>Lists the entries with a prefix whose remaining names come after a given one.</summary>
+    internal async IAsyncEnumerable<KeyValuePair<string, byte[]>> ListEntriesAsync(
+        string prefix,
+        string after,
+        [EnumeratorCancellation] CancellationToken token
+    )
+    {
+        OmapQuery query = new() { Prefix = prefix, After = prefix + after };
+        while (true)
+        {
+            CatalogReading page = await _reader.ReadAsync(read => read.GetOmapRange(query, PageEntries), token);
+            foreach ((string name, ReadOnlyMemory<byte> raw) in page.Output.Entries)
+            {
+                yield return new(name, raw.ToArray());
+            }
+
+            if (!page.Output.More)
+            {
+                yield break;
+            }
+
+            query = query with { After = page.Output.Entries[^1].Key };
+        }
+    }
+
+    /// <summary>Reads an entry without using the cache or a mirror, or returns null if it is missing.</summary>
     internal async Task<byte[]?> ReadAsync(string name, CancellationToken token)
     {
         var values = await _pool.GetOmapAsync(ObjectName, [name], token);
@@ -261,28 +303,26 @@ public sealed class S3Catalog
         ListAsync<OrphanRecord>(Orphans, after: "", token);
 
     /// <summary>Runs a transaction, and repeats it until it commits without a conflict.</summary>
+    /// <remarks>
+    /// The mirrors are also updated if the transaction changes nothing or is refused. It may be the repetition of one
+    /// whose process was killed after its commit, and the caller then relies on what it has found.
+    /// </remarks>
     /// <param name="decide">Reads and changes entries. It can be called several times.</param>
     internal async Task<T> UpdateAsync<T>(Func<CatalogTransaction, Task<T>> decide, CancellationToken token)
     {
-        while (true)
+        T result;
+        try
         {
-            CatalogTransaction transaction = new(this, token);
-            T result = await decide(transaction);
-            if (!transaction.HasChanges)
-            {
-                return result;
-            }
-
-            try
-            {
-                await _pool.OperateAsync(ObjectName, transaction.Operation, token);
-                return result;
-            }
-            catch (ConditionFailedException)
-            {
-                // Another transaction has changed an entry that this one has read, so this one starts again.
-            }
+            result = await CommitAsync(decide, token);
         }
+        catch (S3Exception)
+        {
+            await _mirrors.UpdateAsync(token);
+            throw;
+        }
+
+        await _mirrors.UpdateAsync(token);
+        return result;
     }
 
     /// <summary>Parses an entry as the kind of record that its name stands for, or returns null if that fails.</summary>
@@ -345,43 +385,48 @@ public sealed class S3Catalog
     )
         where T : class, IMessage, new()
     {
-        OmapQuery query = new() { Prefix = prefix, After = prefix + after };
-        await foreach ((_, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, query, token))
+        await foreach ((_, byte[] raw) in ListEntriesAsync(prefix, after, token))
         {
             yield return Parse<T>(raw)!;
         }
     }
 
-    /// <summary>
-    /// Waits for the previous refresh, reads the catalog's version, and returns a view of that version.
-    /// </summary>
-    /// <remarks>Refreshes run one after the other, so <see cref="_view"/> needs no lock.</remarks>
-    private async Task<S3CatalogView> RefreshAsync(Task previous)
+    private async Task<T> CommitAsync<T>(Func<CatalogTransaction, Task<T>> decide, CancellationToken token)
     {
-        // Yielding lets GetViewAsync store this task as the queued refresh, which callers share until it starts.
-        await previous.ConfigureAwait(IgnoreFailureAndYield);
-        MarkQueuedRefreshAsRunning();
-
-        // A view caches records, so it is kept for as long as the catalog is unchanged. Some records can be newer
-        // than its version, so a rollback to exactly that version must discard it too.
-        ObjectInfo info = await _pool.StatAsync(ObjectName);
-        uint lastLoss = _losses.Last;
-        if (_view is null || _view.Version != info.Version || _viewLastLoss != lastLoss)
+        while (true)
         {
-            _viewLastLoss = lastLoss;
-            _view = new S3CatalogView(this, info.Version);
-        }
+            CatalogTransaction transaction = new(this, token);
+            T result = await decide(transaction);
+            if (!transaction.HasChanges)
+            {
+                return result;
+            }
 
-        return _view;
+            await BucketConfigQuota.ApplyAsync(transaction, _pool, token);
+            bool isCommitted = await _writer.TryCommitAsync(transaction, token);
+            if (isCommitted)
+            {
+                return result;
+            }
+        }
     }
 
-    /// <summary>Makes later callers queue a new refresh, because this one may read before they arrive.</summary>
-    private void MarkQueuedRefreshAsRunning()
+    /// <summary>Makes mirrors and caches start over, because the log does not show what has been written.</summary>
+    private async Task PublishDirectWritesAsync(CancellationToken token)
     {
-        lock (_gate)
+        await _writer.ClearLogAsync(token);
+
+        // In a full cluster, no mirror has been built since the lockout, which has invalidated the older ones.
+        await CommitNothingAsync().SkipIfFullAsync();
+        await _mirrors.UpdateAsync(token);
+
+        async Task CommitNothingAsync()
         {
-            _running = _queued;
-            _queued = null;
+            bool isCommitted = false;
+            while (!isCommitted)
+            {
+                isCommitted = await _writer.TryCommitAsync(new CatalogTransaction(this, token), token);
+            }
         }
     }
 }

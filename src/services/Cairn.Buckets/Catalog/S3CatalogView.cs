@@ -1,26 +1,33 @@
+using System.Collections.Concurrent;
+
 namespace Cairn.Buckets.Catalog;
 
 /// <summary>
-/// Reads the catalog as of one version or later, and caches the results. The records are shared, and must not be
-/// changed.
+/// Reads the catalog with at least the changes that were acknowledged before the view was requested, and caches the
+/// results. The records are shared, and must not be changed.
 /// </summary>
 public sealed class S3CatalogView
 {
-    private const int CachedRecords = 4096;
-
     /// <summary>No entry has a longer name, so longer names are not looked up.</summary>
     private const int MaxNameLength = 255;
 
-    private readonly BoundedCache<IMessage> _records = new(CachedRecords);
-    private readonly S3Catalog _catalog;
+    /// <summary>The reads in progress. All requests need a record at once after it has changed, so they share one.</summary>
+    private readonly ConcurrentDictionary<string, Lazy<Task<LoadedEntry>>> _loads = new();
 
-    internal S3CatalogView(S3Catalog catalog, ObjectVersion version)
+    private readonly CatalogReader _reader;
+
+    internal S3CatalogView(CatalogReader reader, CatalogCache cache, string position)
     {
-        _catalog = catalog;
-        Version = version;
+        _reader = reader;
+        Cache = cache;
+        Position = position;
     }
 
-    internal ObjectVersion Version { get; }
+    /// <summary>The cache, which later views take over without the entries that have changed.</summary>
+    internal CatalogCache Cache { get; }
+
+    /// <summary>The last change in the <see cref="CatalogLog"/> when this view was created.</summary>
+    internal string Position { get; }
 
     public async Task<SettingsRecord> GetSettingsAsync(CancellationToken token) =>
         (await FindAsync<SettingsRecord>(S3Catalog.Settings, name: "", token))!;
@@ -80,10 +87,8 @@ public sealed class S3CatalogView
     private static S3Exception CreateAccessRevoked() =>
         new(S3Error.AccessDenied, "The access key was removed, or its user was suspended, during the request.");
 
-    /// <summary>
-    /// Returns an entry from the cache or the catalog, or null if it is missing. A miss is not cached.
-    /// </summary>
-    private async ValueTask<T?> FindAsync<T>(string prefix, string name, CancellationToken token)
+    /// <summary>Returns an entry from the cache or the catalog, or null if it is missing.</summary>
+    internal async ValueTask<T?> FindAsync<T>(string prefix, string name, CancellationToken token)
         where T : class, IMessage, new()
     {
         if (name.Length > MaxNameLength)
@@ -92,19 +97,50 @@ public sealed class S3CatalogView
         }
 
         string entryName = prefix + name;
-        T? cached = (T?)_records.Find(entryName);
-        if (cached is not null)
+        if (Cache.TryGet(entryName, out IMessage? cached))
         {
-            return cached;
+            return (T?)cached;
         }
 
-        byte[]? raw = await _catalog.ReadAsync(entryName, token);
-        T? record = S3Catalog.Parse<T>(raw);
-        if (record is not null)
+        LoadedEntry loaded = await LoadSharedAsync<T>(entryName, token);
+        if (!CatalogLog.IsAtLeast(loaded.Position, Position))
         {
-            _records.Add(entryName, record);
+            // The mirrors lacked a change when the shared read began, and it may have been acknowledged since.
+            loaded = await LoadAsync<T>(entryName, token);
         }
 
-        return record;
+        return (T?)loaded.Record;
     }
+
+    private async Task<LoadedEntry> LoadSharedAsync<T>(string entryName, CancellationToken token)
+        where T : class, IMessage, new()
+    {
+        Lazy<Task<LoadedEntry>> created = new(() => LoadAsync<T>(entryName, CancellationToken.None));
+        Lazy<Task<LoadedEntry>> load = _loads.GetOrAdd(entryName, created);
+        try
+        {
+            return await load.Value.WaitAsync(token);
+        }
+        finally
+        {
+            _loads.TryRemove(KeyValuePair.Create(entryName, load));
+        }
+    }
+
+    private async Task<LoadedEntry> LoadAsync<T>(string entryName, CancellationToken token)
+        where T : class, IMessage, new()
+    {
+        CatalogReading reading = await _reader.ReadAsync(read => read.GetOmapKeys([entryName]), token);
+        T? record = null;
+        if (reading.Output.Entries is [var entry])
+        {
+            record = new T();
+            record.MergeFrom(entry.Value.Span);
+        }
+
+        Cache.Add(entryName, record, reading.Position);
+        return new LoadedEntry(record, reading.Position);
+    }
+
+    private readonly record struct LoadedEntry(IMessage? Record, string Position);
 }

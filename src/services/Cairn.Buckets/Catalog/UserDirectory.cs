@@ -121,14 +121,14 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     /// <summary>Returns a reference to the user who has a name now.</summary>
     public async Task<ResourceReference> ResolveAsync(string name, CancellationToken token)
     {
-        UserRecord user = await new CatalogTransaction(catalog, token).GetUserAsync(name);
+        UserRecord user = await catalog.UpdateAsync(transaction => transaction.GetUserAsync(name), token);
         return new ResourceReference(name, user.Id);
     }
 
     /// <summary>Returns a reference to an access key that a user has now.</summary>
     public async Task<ResourceReference> ResolveKeyAsync(string name, string keyId, CancellationToken token)
     {
-        AccessKeyRecord key = await new CatalogTransaction(catalog, token).GetKeyAsync(name, keyId);
+        AccessKeyRecord key = await catalog.UpdateAsync(transaction => transaction.GetKeyAsync(name, keyId), token);
         return new ResourceReference(keyId, key.Id);
     }
 
@@ -273,7 +273,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
 
         QuotaRecord? quota = user.Quota;
         bool hasNegativeQuota = quota is not null && (quota.MaxBytes < 0 || quota.MaxObjects < 0);
-        Require(user.MaxBuckets >= 0 && !hasNegativeQuota, "A limit cannot be negative.");
+        Require(user.MaxBuckets >= 0 && user.MaxConfigBytes >= 0 && !hasNegativeQuota, "A limit cannot be negative.");
     }
 
     /// <summary>Validates and stores a user, and updates the entry that maps the email address to the user.</summary>

@@ -63,6 +63,9 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     /// <summary>The number of entries that the caller has taken since the last read.</summary>
     private int _takenSinceRead;
 
+    /// <inheritdoc cref="ListingQuery.OnShardRead"/>
+    public Action<string>? OnShardRead { get; init; }
+
     /// <summary>Returns the next entry, or null at the end.</summary>
     public async ValueTask<IndexItem?> NextAsync(CancellationToken token)
     {
@@ -71,6 +74,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         // The queue is refilled until it has an entry. _nextKey selects the shard to read, and is null at the end.
         while (_unreturned.Count == 0 && _nextKey is not null)
         {
+            OnShardRead?.Invoke(_nextKey);
             IndexShard shard = await map.ReadAsync(_nextKey, read => AddPageReads(read, _batchSize), token);
             EnqueueAndAdvance(shard);
 

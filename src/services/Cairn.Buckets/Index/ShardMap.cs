@@ -10,7 +10,13 @@ namespace Cairn.Buckets.Index;
 /// repaired by any gateway that finds them wrong.
 /// </summary>
 /// <remarks>Source: Lehman and Yao, "Efficient Locking for Concurrent Operations on B-Trees" (1981).</remarks>
-internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string bucketId, BucketOptions options)
+internal sealed class ShardMap(
+    PoolContext pool,
+    KnownLosses losses,
+    PgOutages outages,
+    string bucketId,
+    BucketOptions options
+)
 {
     /// <summary>The ID of the first shard, which also holds the hints and the bucket's total usage.</summary>
     public const string RootId = "";
@@ -32,7 +38,11 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
     /// <summary>The IDs of the shards that this process is changing. The values are unused.</summary>
     private readonly ConcurrentDictionary<string, bool> _editing = [];
 
+    private PublishedUsage? _usage;
+
     public BucketOptions Options => options;
+
+    public PublishedUsage Usage => _usage ?? LazyInitializer.EnsureInitialized(ref _usage, () => new(this, outages));
 
     /// <summary>The epoch of the last loss of data, or zero.</summary>
     public uint LastLoss => losses.Last;
@@ -70,7 +80,7 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
         bool isBefore = false
     )
     {
-        Candidate candidate = FindCachedCandidate(key, isBefore) ?? await FindHintAsync(key, isBefore, token);
+        Candidate candidate = FindCachedCandidate(key, isBefore) ?? await FindStartAsync(key, isBefore, token);
         ShardLink lastBrokenLink = default;
         while (true)
         {
@@ -104,7 +114,7 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
             // The search had to follow a link, so the shard's hint may be missing. Publishing the shard writes it.
             if (candidate.LinkedFrom is not null)
             {
-                await PublishAsync(shard.Id, token);
+                await Usage.PublishAsync(shard.Id, added: default);
             }
 
             return shard;
@@ -229,12 +239,24 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
 
     /// <summary>
     /// Returns the IDs of the shards that probably follow, starting with the one whose first key is after the given
-    /// one.
+    /// one. There are none while the root does not answer.
     /// </summary>
     public async Task<string[]> GetHintsAsync(string after, int count, CancellationToken token)
     {
+        string rootName = GetName(RootId);
+        if (outages.IsDown(rootName))
+        {
+            return [];
+        }
+
         OmapQuery query = new() { Prefix = HintSpace, After = HintSpace + after };
-        IndexShard root = await ReadRootAsync(read => read.GetOmapRange(query, count), token);
+        Task<IndexShard> reading = ReadRootAsync(read => read.GetOmapRange(query, count), token);
+        if (!await outages.EndsPromptlyAsync(rootName, reading))
+        {
+            return [];
+        }
+
+        IndexShard root = await reading;
         return [.. root.Steps[0].Entries.Select(static hint => ParseHint(hint.Value).Id)];
     }
 
@@ -437,6 +459,31 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
         }
     }
 
+    /// <summary>
+    /// Returns where the search for a key starts that is in no cached shard. That is at a hint, unless the root does not
+    /// answer and a later shard before the key is cached.
+    /// </summary>
+    private async Task<Candidate> FindStartAsync(string key, bool isBefore, CancellationToken token)
+    {
+        string? precedingId = isBefore ? null : FindLastCachedFrom(key)?.Id;
+        if (precedingId is null or RootId)
+        {
+            return await FindHintAsync(key, isBefore, token);
+        }
+
+        string root = GetName(RootId);
+        if (!outages.IsDown(root))
+        {
+            Task<Candidate> hint = FindHintAsync(key, isBefore, CancellationToken.None);
+            if (await outages.EndsPromptlyAsync(root, hint))
+            {
+                return await hint;
+            }
+        }
+
+        return new Candidate(precedingId);
+    }
+
     /// <summary>Returns the last hinted shard that could own a key, or else the root.</summary>
     private async Task<Candidate> FindHintAsync(string key, bool isBefore, CancellationToken token)
     {
@@ -471,20 +518,23 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
     /// </summary>
     private string? FindCached(string key)
     {
+        if (FindLastCachedFrom(key) is not CachedRange range)
+        {
+            return null;
+        }
+
+        bool containsKey = range.High == "" || IndexNames.Compare(key, range.High) < 0;
+        return containsKey ? range.Id : null;
+    }
+
+    /// <summary>Returns the last cached range that starts at or before a key, or null if there is none.</summary>
+    private CachedRange? FindLastCachedFrom(string key)
+    {
         lock (_cached)
         {
             int found = _cached.BinarySearch(new CachedRange(Low: key, High: "", Id: ""), ByLow);
-
-            // Unless a range starts at the key, the candidate is the last range that starts before it.
             int index = found >= 0 ? found : ~found - 1;
-            if (index < 0)
-            {
-                return null;
-            }
-
-            CachedRange range = _cached[index];
-            bool containsKey = range.High == "" || IndexNames.Compare(key, range.High) < 0;
-            return containsKey ? range.Id : null;
+            return index < 0 ? null : _cached[index];
         }
     }
 

@@ -1,0 +1,39 @@
+namespace Cairn.S3.Api;
+
+/// <summary>
+/// Reads the pages of listings. A page can take megabytes, so only a limited number of requests may read one at once.
+/// Those that wait for a shard whose PG is down must not keep the listings of other buckets waiting too.
+/// </summary>
+internal static class ListingReader
+{
+    /// <summary>The time for which a listing keeps its memory reservation while one shard does not answer.</summary>
+    private static readonly TimeSpan MaxShardDelay = TimeSpan.FromSeconds(1);
+
+    public static async Task<BucketListing> ReadAsync(S3Call call, ListingQuery query)
+    {
+        await call.ReserveMemoryAsync();
+
+        string shardKey = query.AfterKey;
+        using CancellationTokenSource overdue = new(MaxShardDelay, call.Gateway.Time);
+        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(call.Token, overdue.Token);
+        try
+        {
+            return await call.Bucket.ListAsync(query with { OnShardRead = RestartTimer }, attempt.Token);
+        }
+        catch (OperationCanceledException) when (overdue.IsCancellationRequested)
+        {
+            call.ReleaseMemory();
+        }
+
+        // The second attempt has no time limit, because the shard may only be slow.
+        await call.Bucket.WaitForShardAsync(shardKey, call.Token);
+        await call.ReserveMemoryAsync();
+        return await call.Bucket.ListAsync(query, call.Token);
+
+        void RestartTimer(string key)
+        {
+            shardKey = key;
+            overdue.CancelAfter(MaxShardDelay);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+using System.Collections.Concurrent;
+using Cairn.Maps;
+
+namespace Cairn.Buckets;
+
+/// <summary>
+/// Remembers which PGs of a pool do not answer, for callers that have an alternative. A PG counts as down for as long as
+/// an overdue operation on it is waiting. That operation detects the end of the outage, so no others need to be sent.
+/// </summary>
+/// <remarks>A PG that is only slow counts as down too, so an alternative must be correct at any time.</remarks>
+internal sealed class PgOutages(CairnClient client, PoolContext pool)
+{
+    /// <summary>This is far more than a busy hard disk needs, and far less than the timeouts of S3 clients.</summary>
+    private static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(500);
+
+    private readonly ConcurrentDictionary<PgId, Task> _overdue = new();
+
+    public bool IsDown(string objectName) => FindOverdue(objectName) is not null;
+
+    /// <summary>Returns the overdue operation that is waiting for the PG of an object, or null if there is none.</summary>
+    public Task? FindOverdue(string objectName)
+    {
+        _overdue.TryGetValue(GetPg(objectName), out Task? operation);
+        return operation is { IsCompleted: false } ? operation : null;
+    }
+
+    /// <summary>
+    /// Waits briefly for an operation on an object, unless its PG is down, and returns whether the operation has ended.
+    /// It does not throw if the operation fails.
+    /// </summary>
+    public async ValueTask<bool> EndsPromptlyAsync(string objectName, Task operation)
+    {
+        if (IsDown(objectName))
+        {
+            return operation.IsCompleted;
+        }
+
+        await operation
+            .WaitAsync(MaxDelay, client.Time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        if (operation.IsCompleted)
+        {
+            return true;
+        }
+
+        _overdue[GetPg(objectName)] = operation;
+        return false;
+    }
+
+    private PgId GetPg(string objectName)
+    {
+        // If the pool has been removed, all operations fail at once, so the result does not matter.
+        OsdMap map = client.Map;
+        return map.Pools.ContainsKey(pool.PoolId) ? map.ObjectToPg(pool.PoolId, nspace: "", objectName) : default;
+    }
+}
