@@ -135,7 +135,8 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
             "s3-user-rm" or "s3-user-suspend" or "s3-user-resume" => ForS3User(action),
             "s3-key-create" or "s3-quota-user" => ForS3User(action),
             "s3-key-rm" => ForS3Key(action),
-            "s3-quota-bucket" => ForBucket(action),
+            "s3-quota-bucket" or "s3-bucket-empty" or "s3-bucket-rm" => ForBucket(action),
+            "s3-bucket-transfer" => ForBucket(action, ", 'user': 'alice'"),
             _ => throw new InvalidOperationException($"add a scenario for the new action {action}"),
         };
 
@@ -203,11 +204,11 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
             () => _admin.S3.RemoveKeyAsync("alice", key)
         );
 
-    private Scenario ForBucket(string name)
+    private Scenario ForBucket(string name, string more = "")
     {
         BucketRecord bucket = new();
         return new Scenario(
-            $"{{'bucket': '{name}'}}",
+            $"{{'bucket': '{name}'{more}}}",
             () => UseStoreAsync(CreateAsync),
             () => UseStoreAsync(RemoveAsync)
         );

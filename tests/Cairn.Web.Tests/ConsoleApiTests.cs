@@ -207,6 +207,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             {
                 "s3",
                 "objects?bucket=photos",
+                "bucket?name=photos",
                 "backups",
                 "overview",
                 "history",
@@ -218,7 +219,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             (await admin.GetAsync(query)).Expect(OK);
             (await owner.GetAsync(query)).Expect(Forbidden);
             (await viewer.GetAsync(query)).Expect(
-                query is "s3" or "objects?bucket=photos" or "backups" ? Forbidden : OK
+                query is "s3" or "objects?bucket=photos" or "bucket?name=photos" or "backups" ? Forbidden : OK
             );
         }
 

@@ -41,7 +41,21 @@ spec:
           ports: [{name: s3, containerPort: 7480}, {name: metrics, containerPort: 9284}]
           resources: {{ toJson .Values.s3.resources }}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-          readinessProbe: {tcpSocket: {port: s3}, periodSeconds: 2}
+          # A gateway listens only after it has reached the monitors, and a restart would not speed that up.
+          startupProbe:
+            httpGet: {path: /_health/live, port: s3, scheme: {{ upper $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: {path: /_health/live, port: s3, scheme: {{ upper $scheme }}}
+            periodSeconds: 20
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /_health/ready, port: s3, scheme: {{ upper $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
           # The Service keeps sending connections for a moment after the pod has begun to stop.
           lifecycle: {preStop: {sleep: {seconds: 5}}}
           volumeMounts:

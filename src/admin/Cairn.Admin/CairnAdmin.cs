@@ -113,6 +113,12 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>The compression of buckets.</summary>
     public S3CompressionAdmin S3Compression => new(S3);
 
+    /// <summary>The inspection, transfer and removal of any S3 bucket.</summary>
+    public S3BucketAdmin S3Buckets => new(_connection);
+
+    /// <summary>The settings that apply to all S3 users.</summary>
+    public S3SettingsAdmin S3Settings => new(_connection);
+
     /// <summary>Access to the web console.</summary>
     public WebAdmin Web => new(_connection);
 

@@ -1,3 +1,4 @@
+using Cairn.Buckets.Administration;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Compression;
 using Cairn.Buckets.Data;
@@ -34,7 +35,7 @@ public sealed class Bucket
     /// A request that has taken longer than this, usually because it has waited for its client, checks the
     /// configuration again.
     /// </summary>
-    private static readonly TimeSpan ConfigLifetime = TimeSpan.FromMilliseconds(100);
+    internal static readonly TimeSpan ConfigLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly UserRecord? _owner;
     private readonly long _openedAt;
@@ -190,6 +191,7 @@ public sealed class Bucket
         CancellationToken token
     )
     {
+        BucketClosure.RequireOpen(Record, Store);
         return Index.RunAsync(
             key,
             VersionRules.GetNames(key, versionId),
@@ -290,6 +292,7 @@ public sealed class Bucket
     /// <returns>The greatest length that the upload can have.</returns>
     public async Task<long> LimitLengthAsync(string key, long minLength, long maxLength, CancellationToken token)
     {
+        BucketClosure.RequireOpen(Record, Store);
         BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
         long room = Math.Max(headroom.Bytes, 0);
         if (maxLength > room)
@@ -337,6 +340,8 @@ public sealed class Bucket
         CancellationToken token
     )
     {
+        BucketClosure.RequireOpen(Record, Store);
+
         // This throws if the credentials or the bucket's configuration have changed since the request was authorized.
         // A small request skips the check if the bucket was opened recently.
         await RevalidateAsync(bytes, token);
@@ -444,7 +449,7 @@ public sealed class Bucket
     private static bool IsDefiniteRefusal(Exception failure) => failure is S3Exception or NoSpaceException;
 
     /// <summary>Returns the names of a version's entries, and of the version that may become the latest.</summary>
-    private static string[] GetNamesForDeletion(string key, string? versionId) =>
+    internal static string[] GetNamesForDeletion(string key, string? versionId) =>
         [.. VersionRules.GetNames(key, versionId), IndexNames.Format(Space.Noncurrent, key)];
 
     /// <summary>
@@ -526,12 +531,7 @@ public sealed class Bucket
             throw S3Catalog.CreateNoSuchBucket(Record.Name);
         }
 
-        bool isUnchanged =
-            Store.Catalog.LockoutId == _lockoutIdAtOpen
-            && current.Versioning == Record.Versioning
-            && current.Notifications.Equals(Record.Notifications)
-            && current.Grants.Equals(Record.Grants)
-            && current.Documents.Equals(Record.Documents);
+        bool isUnchanged = Store.Catalog.LockoutId == _lockoutIdAtOpen && WriteSettings.AreEqual(Record, current);
         if (!isUnchanged)
         {
             throw new S3Exception(

@@ -220,13 +220,40 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
             throw new S3Exception(S3Error.RequestTimeout, "The creation of the bucket took too long.");
         }
 
+        transaction.Remove(S3Catalog.Orphans + bucket.Id);
+        AssignToOwner(transaction, bucket, owner);
+        return bucket;
+    }
+
+    /// <summary>Stores a bucket, and adds it to the buckets of its owner.</summary>
+    internal static void AssignToOwner(CatalogTransaction transaction, BucketRecord bucket, UserRecord owner)
+    {
         ReferenceRecord reference = new() { Name = bucket.Name, CreatedMs = bucket.CreatedMs };
         owner.Buckets++;
         transaction.Set(S3Catalog.Users + owner.Name, owner);
         transaction.Set(S3Catalog.Buckets + bucket.Name, bucket);
-        transaction.Remove(S3Catalog.Orphans + bucket.Id);
         transaction.Set(S3Catalog.GetOwnedPrefix(owner.Name) + bucket.Name, reference);
-        return bucket;
+    }
+
+    /// <summary>Removes a bucket from the buckets of its owner. A thief may have removed that user.</summary>
+    internal static async Task ReleaseFromOwnerAsync(CatalogTransaction transaction, BucketRecord bucket)
+    {
+        UserRecord? owner = await transaction.GetAsync<UserRecord>(S3Catalog.Users + bucket.Owner);
+        if (owner is { Buckets: > 0 })
+        {
+            owner.Buckets--;
+            transaction.Set(S3Catalog.Users + bucket.Owner, owner);
+        }
+
+        transaction.Remove(S3Catalog.GetOwnedPrefix(bucket.Owner) + bucket.Name);
+    }
+
+    /// <summary>Removes a bucket from the catalog, and leaves its index to maintenance.</summary>
+    internal static async Task ReplaceWithOrphanAsync(CatalogTransaction transaction, BucketRecord bucket)
+    {
+        await ReleaseFromOwnerAsync(transaction, bucket);
+        transaction.Remove(S3Catalog.Buckets + bucket.Name);
+        transaction.Set(S3Catalog.Orphans + bucket.Id, CreateOrphan(bucket));
     }
 
     /// <summary>Replaces the bucket with an orphan, whose index maintenance will remove.</summary>
@@ -243,12 +270,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
             return false;
         }
 
-        UserRecord owner = await transaction.GetUserAsync(current.Owner);
-        owner.Buckets--;
-        transaction.Set(S3Catalog.Users + owner.Name, owner);
-        transaction.Remove(S3Catalog.Buckets + current.Name);
-        transaction.Set(S3Catalog.Orphans + current.Id, CreateOrphan(current));
-        transaction.Remove(S3Catalog.GetOwnedPrefix(owner.Name) + current.Name);
+        await ReplaceWithOrphanAsync(transaction, current);
         return true;
     }
 

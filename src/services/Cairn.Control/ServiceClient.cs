@@ -70,11 +70,18 @@ public sealed class ServiceClient(CairnClientOptions options) : IAsyncDisposable
 
     /// <summary>Returns the present time on the clock of each monitor that answers within three seconds.</summary>
     /// <returns>Nothing unless a majority has answered.</returns>
-    public async Task<IReadOnlyList<DateTimeOffset>> GetMonitorTimesAsync(CancellationToken cancellationToken = default)
+    public Task<IReadOnlyList<DateTimeOffset>> GetMonitorTimesAsync(CancellationToken cancellationToken = default) =>
+        ReadMonitorTimesAsync(_monitors, cancellationToken);
+
+    /// <inheritdoc cref="GetMonitorTimesAsync"/>
+    internal static async Task<IReadOnlyList<DateTimeOffset>> ReadMonitorTimesAsync(
+        MonitorConnection monitors,
+        CancellationToken cancellationToken
+    )
     {
-        TimeProvider time = _monitors.Time;
+        TimeProvider time = monitors.Time;
         CallOptions call = new(deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
-        Task<ClockReading>[] probes = [.. _monitors.Clients.Select(ReadClockAsync)];
+        Task<ClockReading>[] probes = [.. monitors.Clients.Select(ReadClockAsync)];
 
         // This waits for all probes and ignores failures. SuppressThrowing requires the type Task, without a result.
         Task allProbes = Task.WhenAll(probes);

@@ -80,6 +80,7 @@ public sealed class ConsoleFixture : IAsyncLifetime
         await Cluster.CairnAsync("s3", "user", "set", "alice", "--display-name", Hostile);
         await gateway.StartAsync();
         using AmazonS3Client s3 = gateway.Connect(key);
+        await s3.PutBucketAsync("scratch");
         await s3.PutBucketAsync("photos");
         await s3.PutObjectAsync(
             new()

@@ -211,6 +211,13 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.SelectAsync("buckets", "photos");
         await browser.RunAsync("s3-quota-bucket", "max-objects=5");
         Assert.Contains("5 objects", await Cluster.CairnAsync("s3", "buckets"));
+
+        await Cluster.CairnAsync("s3", "user", "create", "carol");
+        await browser.SelectAsync("buckets", "scratch");
+        await browser.RunAsync("s3-bucket-transfer", "user=carol");
+        Assert.Contains("that carol has in the bucket", await browser.RunAsync("s3-bucket-empty"));
+        await browser.RunAsync("s3-bucket-rm");
+        Assert.DoesNotContain("scratch", await Cluster.CairnAsync("s3", "buckets"));
     }
 
     private async Task ChangeSettingsAsync(ConsoleBrowser browser)

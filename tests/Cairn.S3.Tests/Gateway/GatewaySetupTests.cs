@@ -46,14 +46,17 @@ public sealed class GatewaySetupTests
         using AmazonS3Client reader = second.Connect(user);
         (await reader.GetObjectAsync("bucket", "new")).Dispose();
 
-        await cluster.CairnAsync("pool", "rename", "s3", "other");
+        await cluster.CairnAsync("pool", "rename", "s3", "other", "--yes-i-really-mean-it");
         Assert.Contains(
             "cairn pool rename",
             (await cluster.TryCairnAsync("s3", "setup")).Error,
             StringComparison.Ordinal
         );
         await cluster.CairnAsync("pool", "rename", "other", "s3");
-        await cluster.CairnAsync("pool", "rm", "first", "first", "--yes-i-really-mean-it");
+        await cluster.CairnAsync("pool", "rename", "first", "second", "--yes-i-really-mean-it");
+        await cluster.CairnAsync("s3", "setup", "--data-pool", "second", "--output-dir", keys[0]);
+        await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => PutAsync("new")) is null);
+        await cluster.CairnAsync("pool", "rm", "second", "second", "--yes-i-really-mean-it");
         Assert.Contains("--data-pool", (await cluster.TryCairnAsync("s3", "setup")).Error, StringComparison.Ordinal);
         Assert.Contains("bucket", await cluster.CairnAsync("s3", "buckets"), StringComparison.Ordinal);
         await Task.WhenAll(client.DeleteObjectAsync("bucket", "old"), client.DeleteObjectAsync("bucket", "new"));

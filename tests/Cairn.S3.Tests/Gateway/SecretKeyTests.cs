@@ -147,7 +147,7 @@ public sealed class SecretKeyTests : IAsyncLifetime
     [Fact]
     public async Task A_missing_pool_is_not_taken_for_one_without_secrets()
     {
-        await _cluster.CairnAsync("pool", "rename", "s3", "other");
+        await _cluster.CairnAsync("pool", "rename", "s3", "other", "--yes-i-really-mean-it");
 
         CliResult check = await _cluster.TryCairnAsync("secret", "check");
         ErrorAssert.Printed(ErrorCode.PoolNotFound, check.Error, "cairn pool rename NAME s3");

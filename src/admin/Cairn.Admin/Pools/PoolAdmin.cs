@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Cairn.Admin.Connection;
+using Cairn.Admin.S3;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Hosting;
@@ -122,7 +123,11 @@ public sealed class PoolAdmin
         // show that it is empty, because the monitors' statistics may be out of date.
         Command command = new() { PoolRemove = remove };
         command.Expect(ResourceKind.Pool, pool);
-        if (!confirm && !force)
+        bool isConfirmed = confirm || force;
+        string? s3Loss = isConfirmed ? null : await DescribeS3LossAsync(pool.Name, cancellationToken);
+
+        // Buckets depend on their data pool even while it is empty.
+        if (!isConfirmed && s3Loss is null)
         {
             ResourceReference? emptyPool = await FindIfEmptyAsync(pool.Name, cancellationToken);
             if (emptyPool is not null)
@@ -133,10 +138,24 @@ public sealed class PoolAdmin
             }
         }
 
-        CommandResult result = await _monitors.ExecuteCommandAsync(command, cancellationToken);
+        CommandResult result;
+        try
+        {
+            result = await _monitors.ExecuteCommandAsync(command, cancellationToken);
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.ConfirmationRequired && s3Loss is not null)
+        {
+            throw new AdminException(e.Reason, $"this would destroy {s3Loss}: {e.Message}", e);
+        }
+
         await Task.Delay(VolumeReply.GetLeaseWait(result.Volume), _monitors.Time, cancellationToken);
         return CommandOutcome.From(result);
     }
+
+    /// <summary>Says which S3 buckets the removal of a pool would destroy, and how many have object lock.</summary>
+    /// <returns>A phrase such as "the data of 3 S3 bucket(s), ...", or null if no bucket uses the pool.</returns>
+    public Task<string?> DescribeS3LossAsync(string pool, CancellationToken cancellationToken = default) =>
+        S3PoolUse.DescribeLossAsync(_monitors, pool, cancellationToken);
 
     /// <summary>
     /// Gives pools the best failure domain and number of replicas that the cluster now allows. The data moves in the
@@ -154,21 +173,28 @@ public sealed class PoolAdmin
     }
 
     /// <summary>Renames a pool.</summary>
-    /// <param name="confirm">Whether to proceed even if clients lose access to volumes that they have open.</param>
-    public Task<CommandOutcome> RenameAsync(
+    /// <param name="confirm">
+    /// Whether to proceed even if clients lose access to volumes that they have open, or the S3 gateways to buckets.
+    /// </param>
+    public async Task<CommandOutcome> RenameAsync(
         string name,
         string newName,
         bool confirm = false,
         CancellationToken cancellationToken = default
     )
     {
+        if (!confirm)
+        {
+            S3PoolUse.RequireUsableAfterRename(await _monitors.GetMapAsync(cancellationToken), name, newName);
+        }
+
         PoolRename change = new()
         {
             Name = name,
             NewName = newName,
             Confirm = confirm,
         };
-        return _monitors.ApplyAsync(new() { PoolRename = change }, cancellationToken);
+        return await _monitors.ApplyAsync(new() { PoolRename = change }, cancellationToken);
     }
 
     /// <summary>Changes a pool setting.</summary>

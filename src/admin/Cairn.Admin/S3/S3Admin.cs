@@ -137,7 +137,8 @@ public sealed class S3Admin
         {
             Message =
                 $"{outcome.Message}; removed {removed}; "
-                + "run 'cairn s3 review' for the suspended buckets, and 'cairn s3 key create USER' for each user",
+                + "run 'cairn s3 review' for the suspended buckets, and 'cairn s3 key create USER' for each user; "
+                + "check 'cairn s3 settings show' too",
         };
 
         async Task<string> CleanUpAsync(BucketStore store)
@@ -593,6 +594,11 @@ public sealed class S3Admin
         ILookup<string, S3BucketInfo> bucketsByOwner = buckets.ToLookup(static bucket => bucket.Owner);
         IReadOnlyList<S3User> users = await ListUsersAsync(cancellationToken);
 
+        foreach (S3BucketInfo damaged in buckets.Where(static bucket => bucket.Damage is not null))
+        {
+            _monitors.Notify(PrintableText.Sanitize($"bucket '{damaged.Name}' is not counted: {damaged.Damage}"));
+        }
+
         List<S3UserUsage> usage = [];
         foreach (S3User user in users)
         {
@@ -903,7 +909,7 @@ public sealed class S3Admin
             user.AccessKeys
         );
 
-    private static S3Quota FromRecord(QuotaRecord? quota)
+    internal static S3Quota FromRecord(QuotaRecord? quota)
     {
         long? maxBytes = quota is { HasMaxBytes: true } ? quota.MaxBytes : null;
         long? maxObjects = quota is { HasMaxObjects: true } ? quota.MaxObjects : null;
@@ -912,7 +918,7 @@ public sealed class S3Admin
 
     /// <summary>Converts a quota to the record that the catalog stores.</summary>
     /// <returns>Null if the quota has no limits.</returns>
-    private static QuotaRecord? ToRecord(S3Quota? quota)
+    internal static QuotaRecord? ToRecord(S3Quota? quota)
     {
         long? maxBytes = quota?.MaxBytes;
         long? maxObjects = quota?.MaxObjects;
@@ -965,25 +971,54 @@ public sealed class S3Admin
                 continue;
             }
 
-            BucketUsage usage = await store.Open(bucket).GetUsageAsync(publish, token);
-            S3BucketInfo info = new(
-                bucket.Name,
-                bucket.Owner,
-                Created: DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedMs),
-                Versioning: $"{bucket.Versioning}".ToLowerInvariant(),
-                usage.Objects,
-                usage.Bytes,
-                FromRecord(bucket.Quota)
-            )
-            {
-                IsCompressed = bucket.IsCompressed,
-                StoredBytes = usage.StoredBytes,
-            };
-            buckets.Add(info);
+            buckets.Add(await DescribeBucketAsync(store, bucket, publish, token));
         }
 
         return buckets;
     }
+
+    /// <summary>
+    /// Counts the objects and bytes of a bucket. Damage is reported, so that it hides no other bucket.
+    /// </summary>
+    internal static async Task<S3BucketInfo> DescribeBucketAsync(
+        BucketStore store,
+        BucketRecord bucket,
+        bool publish,
+        CancellationToken token
+    )
+    {
+        BucketUsage usage = default;
+        string? damage = null;
+        try
+        {
+            usage = await store.Open(bucket).GetUsageAsync(publish, token);
+        }
+        catch (Exception e) when (IsDamage(e))
+        {
+            damage = e is S3Exception ? "its index does not exist; see 'cairn loss ls'" : e.Message;
+        }
+
+        return new S3BucketInfo(
+            bucket.Name,
+            bucket.Owner,
+            Created: DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedMs),
+            Versioning: $"{bucket.Versioning}".ToLowerInvariant(),
+            usage.Objects,
+            usage.Bytes,
+            FromRecord(bucket.Quota)
+        )
+        {
+            IsCompressed = bucket.IsCompressed,
+            StoredBytes = usage.StoredBytes,
+            Damage = damage,
+        };
+    }
+
+    private static bool IsDamage(Exception failure) =>
+        failure
+            is S3Exception { Error: S3Error.NoSuchBucket }
+                or CairnException { Status: CairnStatus.IoError or CairnStatus.NotFound }
+                or Google.Protobuf.InvalidProtocolBufferException;
 
     private static S3ObjectInfo DescribeObject(ListedItem item)
     {

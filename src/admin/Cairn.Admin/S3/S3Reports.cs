@@ -56,6 +56,9 @@ public sealed record S3BucketInfo(
 
     /// <summary>The bytes after compression, but before encryption and before replication or erasure coding.</summary>
     public long StoredBytes { get; init; }
+
+    /// <summary>Why its index cannot be read, in which case its usage is given as 0. It is normally null.</summary>
+    public string? Damage { get; init; }
 }
 
 /// <summary>An object, or a common prefix, which has only a key.</summary>

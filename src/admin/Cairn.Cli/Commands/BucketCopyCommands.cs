@@ -44,10 +44,8 @@ internal static class BucketCopyCommands
     public static Command Create() =>
         Group(
             "bucket",
-            "Copy buckets from and to other S3 services.",
-            DefineCopy(),
-            DefineForget(),
-            BucketCompressionCommands.Create()
+            "Inspect, transfer, remove and copy the buckets of any user.",
+            [.. BucketAdminCommands.CreateAll(), DefineCopy(), DefineForget(), BucketCompressionCommands.Create()]
         );
 
     private static Command DefineCopy() =>

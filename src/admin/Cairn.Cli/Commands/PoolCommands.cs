@@ -76,7 +76,7 @@ internal static class PoolCommands
             PoolName,
             Text("new-name", "New name of the pool."),
             Confirm(
-                "Proceed even if clients lose access to open volumes, "
+                "Proceed even if clients lose access to open volumes or S3 buckets, "
                     + "because their capabilities have only the old name."
             ),
             (cli, name, newName, confirm) =>

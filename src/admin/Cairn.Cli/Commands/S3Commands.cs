@@ -67,6 +67,7 @@ internal static class S3Commands
             DefineUserGroup(),
             DefineKeyGroup(),
             DefineQuotaGroup(),
+            S3SettingsCommands.Create(),
             DefineBuckets(),
             BucketCopyCommands.Create(),
             DefineUsage(),
@@ -215,8 +216,18 @@ internal static class S3Commands
             "buckets",
             "List the buckets with their usage.",
             Text("--user NAME", "List only the buckets of this user."),
-            (cli, user) => cli.ShowAsync(cli.Admin.S3.ListBucketsAsync(user, cli.Token), FormatBuckets)
+            ListBucketsAsync
         );
+
+    private static async Task ListBucketsAsync(Invocation cli, string? user)
+    {
+        IReadOnlyList<S3BucketInfo> buckets = await cli.Admin.S3.ListBucketsAsync(user, cli.Token);
+        await cli.Show(buckets, FormatBuckets);
+        foreach (S3BucketInfo damaged in buckets.Where(static bucket => bucket.Damage is not null))
+        {
+            cli.Notify(PrintableText.Sanitize($"the usage of bucket '{damaged.Name}' is unknown: {damaged.Damage}"));
+        }
+    }
 
     private static Command DefineUsage() =>
         Define("usage", "Show the usage of each user.", cli =>
@@ -314,9 +325,9 @@ internal static class S3Commands
                 bucket.Owner,
                 bucket.Versioning,
                 bucket.IsCompressed ? "on" : "off",
-                bucket.Objects,
-                FormatBytes(bucket.Bytes),
-                FormatBytes(bucket.StoredBytes),
+                bucket.Damage is null ? bucket.Objects : null,
+                bucket.Damage is null ? FormatBytes(bucket.Bytes) : null,
+                bucket.Damage is null ? FormatBytes(bucket.StoredBytes) : null,
                 FormatQuota(bucket.Quota),
             ]
         );
@@ -351,7 +362,7 @@ internal static class S3Commands
             ]
         );
 
-    private static string FormatQuota(S3Quota quota)
+    public static string FormatQuota(S3Quota quota)
     {
         List<string> limits = [];
         if (quota.MaxBytes is not null)
@@ -370,7 +381,7 @@ internal static class S3Commands
     private static Parameter<long?> Count(string usage, string description, long max) =>
         Value<long?>(usage, description, text => ParseCount(text, max));
 
-    private static long ParseCount(string text, long max)
+    public static long ParseCount(string text, long max)
     {
         if (!long.TryParse(text, NumberStyles.None, provider: null, out long number) || number > max)
         {

@@ -176,6 +176,7 @@ internal static class AttributeApi
         string mode = xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance);
         long untilMs = TryParseIsoTime(xml.Get("RetainUntilDate").Value) ?? 0;
         Require(untilMs > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
+        call.MaxRetention.Require(untilMs, call.NowMs);
         return (mode, untilMs);
     }
 

@@ -2,6 +2,7 @@ using System.Text;
 using Cairn.Buckets.Catalog;
 using Cairn.Common;
 using Cairn.S3.Config;
+using Cairn.S3.Hosting;
 using Microsoft.AspNetCore.Http;
 
 namespace Cairn.S3.Api;
@@ -23,6 +24,7 @@ internal static class BucketApi
         Require(owner is not null, AccessDenied, "Only a user, or a role that has an owner, can create a bucket.");
         string name = call.Request.Bucket;
         BucketNames.Validate(name);
+        Require(!HealthProbes.IsReservedName(name), InvalidBucketName, "This name is reserved for health checks.");
 
         List<Pair>? requestedAcl = AccessControlList.FromHeaders(call.Request, owner, bucketOwner: owner);
         CreationOptions options = GetOptions(call.Request) | AccessControlList.Classify(requestedAcl, owner);
@@ -233,6 +235,11 @@ internal static class BucketApi
                 await ValidatePolicyAsync(call, Encoding.UTF8.GetString(document));
                 break;
 
+            case "object-lock":
+                Invariant.Require(xml is not null, "an object lock configuration is XML");
+                RetentionLimit.From(await call.View.GetSettingsAsync(call.Token)).RequireDefault(xml);
+                break;
+
             case "encryption":
                 // The master key is created now. Otherwise the first upload would be the one to find out that it
                 // cannot be stored.
@@ -423,6 +430,7 @@ internal static class BucketApi
 
         void ChangeAndValidate(BucketRecord bucket)
         {
+            Require(bucket.Owner == call.Config.Record.Owner, SlowDown, "The bucket has just been transferred.");
             BucketRecord before = bucket.Clone();
             change(bucket);
             BucketConfig.RequireValidChange(before, bucket);

@@ -18,7 +18,9 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
     public static Name Identify(S3Call call)
     {
         string[] parts = call.Request["x-amz-copy-source"]!.Split("?versionId=", 2);
-        string path = Unescape(parts[0]);
+
+        // As in Amazon S3, a plus sign stands for a space here, unlike in the path of a request. s5cmd relies on that.
+        string path = Unescape(parts[0].Replace('+', ' '));
         if (path.StartsWith('/'))
         {
             path = path[1..];

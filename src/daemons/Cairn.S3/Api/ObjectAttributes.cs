@@ -87,8 +87,9 @@ internal static class ObjectAttributes
         BucketConfig.RetentionPeriod? retention = call.Config.DefaultRetention;
         if (created.RetentionMode == "" && retention is not null)
         {
+            // The limit may have been lowered since the default was set. A refusal would block all uploads.
             created.RetentionMode = retention.Mode;
-            created.RetainUntilMs = call.NowMs + retention.DurationMs;
+            created.RetainUntilMs = call.NowMs + Math.Min(retention.DurationMs, call.MaxRetention.DurationMs);
         }
 
         return created;
@@ -337,6 +338,7 @@ internal static class ObjectAttributes
             InvalidArgument,
             "The retention date must be in the future, in ISO 8601."
         );
+        call.MaxRetention.Require(result.RetainUntilMs, call.NowMs);
     }
 
     /// <summary>Applies the legal hold in the headers, if there is one, to a new object.</summary>

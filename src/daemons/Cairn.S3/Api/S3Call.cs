@@ -56,6 +56,11 @@ internal sealed class S3Call : IDisposable
     /// <summary>The configuration of <see cref="Bucket"/>. It is null whenever that is.</summary>
     public BucketConfig Config { get; private set; } = null!;
 
+    /// <summary>
+    /// The longest retention that the request can set. It is known only if the bucket has object lock.
+    /// </summary>
+    public RetentionLimit MaxRetention { get; private set; }
+
     public string Key => Request.Key;
 
     public string? VersionId => S3Request.CheckVersionId(Request.GetQuery("versionId"));
@@ -67,6 +72,10 @@ internal sealed class S3Call : IDisposable
     public async Task OpenAsync()
     {
         (Bucket, Config) = await OpenAsync(Request.Bucket, "x-amz-expected-bucket-owner");
+        if (Config.HasObjectLock)
+        {
+            MaxRetention = RetentionLimit.From(await View.GetSettingsAsync(Token));
+        }
     }
 
     /// <summary>Opens any bucket on behalf of this request, such as the source of a copy.</summary>
@@ -76,6 +85,10 @@ internal sealed class S3Call : IDisposable
         BucketRecord record = await View.FindBucketAsync(name, Token) ?? throw S3Catalog.CreateNoSuchBucket(name);
         bool isSuspended = Gateway.Store.Catalog.IsSuspended(record);
         Require(!isSuspended, AccessDenied, "The bucket is suspended until an administrator has reviewed it.");
+
+        // Until a transfer has finished, some objects still name the previous owner.
+        bool isFormerOwner = User is not null && record.FormerOwners.Contains(User);
+        Require(!isFormerOwner, AccessDenied, "The bucket has been transferred to another user.");
 
         UserRecord? owner = await View.FindUserAsync(record.Owner, Token);
         S3Authorizer.CheckBucketOwner(record, owner, expectedOwner: Request[ownerHeader]);

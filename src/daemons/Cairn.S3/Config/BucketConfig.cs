@@ -180,15 +180,8 @@ internal sealed class BucketConfig
         bool isInRange = days is (> 0 and <= MaxRetentionDays) || years is (> 0 and <= MaxRetentionYears);
         Require(isInRange, InvalidRetentionPeriod, "A retention period is 1 day to 100 years.");
 
-        long totalDays = days ?? CountDays(years!.Value);
+        long totalDays = days ?? RetentionLimit.CountDays(years!.Value);
         return new RetentionPeriod(mode, totalDays * LifecycleRule.DayMs);
-    }
-
-    /// <summary>Returns the largest number of days that a number of consecutive years can have.</summary>
-    private static long CountDays(long years)
-    {
-        long leapDays = (years + 3) / 4;
-        return (years * 365) + leapDays;
     }
 
     /// <returns>The default retention, or null if there is none.</returns>

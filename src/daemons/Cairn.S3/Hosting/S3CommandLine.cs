@@ -196,6 +196,8 @@ internal static class S3CommandLine
         };
 
         await using WebApplication server = CreateServer(parsed, serverSettings, time);
+        HealthProbes probes = new(store.Catalog.GetViewAsync, domains, time, stopping);
+        server.Use(probes.Intercept);
         await StartServerAsync(server, gateway, logger, stopping);
         host.NotifyReady();
         service.Register(Describe(server, problems, metrics, eventSurvey));

@@ -115,7 +115,9 @@ internal sealed class S3Gateway(
     {
         foreach ((string name, S3Exception problem) in config.Problems)
         {
-            string remedy = "The bucket's owner must replace or delete that document.";
+            string remedy =
+                "The bucket's owner must replace that document, or you can run "
+                + $"'cairn s3 bucket rm-document {config.Record.Name} {name}'.";
             S3Exception failure = new(InvalidBucketState, $"{problem.Message} {remedy}");
             problems.Add($"apply the {name} document of the bucket '{config.Record.Name}'", failure);
         }

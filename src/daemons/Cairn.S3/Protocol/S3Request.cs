@@ -168,7 +168,7 @@ internal sealed class S3Request
     /// <summary>
     /// Returns the bucket in a host name of the form BUCKET.DOMAIN. The longest matching domain applies.
     /// </summary>
-    private static string? FindHostBucket(string hostHeader, IReadOnlyList<string> domains)
+    public static string? FindHostBucket(string hostHeader, IReadOnlyList<string> domains)
     {
         string host = hostHeader.Split(':')[0].ToLowerInvariant();
         if (domains.Contains(host))

@@ -201,19 +201,20 @@ internal static class ClusterActions
                 ? $"{FormatBytes(usage.Bytes)} in {usage.Objects} objects"
                 : "an unknown amount of data, as the OSDs have not reported all PGs";
 
+        string? s3Loss = await context.Admin.Pools.DescribeS3LossAsync(pool.Name, context.Token);
         ActionPlan plan = ActionPlan.For(
             token => context.Admin.Pools.RemoveAsync(pool.Reference, pool.Name, confirm: true, force: false, token),
             $"Everything in the pool is lost for good: {amount}.",
-            DescribePoolContents(pool.Name, volumes.Count)
+            DescribePoolContents(pool.Name, volumes.Count, s3Loss)
         );
         return plan.BoundTo(pool.Reference).WithConfirmation(pool.Name);
     }
 
-    private static string DescribePoolContents(string pool, int volumeCount)
+    private static string DescribePoolContents(string pool, int volumeCount, string? s3Loss)
     {
         if (pool == "s3")
         {
-            return "That includes all S3 users, keys and buckets.";
+            return $"That includes {s3Loss ?? "all S3 users, keys and buckets"}.";
         }
 
         if (pool == Backups.BackupCatalog.PoolName)
@@ -222,7 +223,8 @@ internal static class ClusterActions
         }
 
         string volumes = Pluralize(volumeCount, "volume");
-        return $"That includes {volumes}, all snapshots, the trash, and the data of any S3 buckets in it.";
+        string buckets = s3Loss is null ? "" : $" It also includes {s3Loss}.";
+        return $"That includes {volumes}, all snapshots, and the trash.{buckets}";
     }
 
     private static async Task<(PoolInfo Pool, PoolUsage? Usage)> FindPoolAsync(PlanContext context)

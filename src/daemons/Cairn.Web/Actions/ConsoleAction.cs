@@ -88,6 +88,7 @@ internal static class ActionCatalog
         .. OsdActions.All,
         .. ClusterActions.All,
         .. VolumeActions.All,
+        .. BucketActions.All,
         .. BackupActions.All,
         .. S3Actions.All,
         .. OperationActions.All,

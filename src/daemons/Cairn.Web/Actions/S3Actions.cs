@@ -79,7 +79,7 @@ internal static class S3Actions
         ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.RemoveUserAsync(user, token),
             $"removed the user {user}",
-            "All of the user's keys are lost. A user who owns buckets cannot be removed."
+            "All of the user's keys are lost. First transfer or remove the user's buckets."
         );
         return plan.BoundTo(user).WithConfirmation(user.Name);
     }

@@ -39,6 +39,7 @@ namespace Cairn.Web.Api;
 [JsonSerializable(typeof(OidcSettings))]
 [JsonSerializable(typeof(OptionOverview))]
 [JsonSerializable(typeof(Overview))]
+[JsonSerializable(typeof(S3BucketDetails))]
 [JsonSerializable(typeof(S3ObjectPage))]
 [JsonSerializable(typeof(S3Overview))]
 [JsonSerializable(typeof(SessionInfo))]

@@ -61,6 +61,7 @@ internal static class QueryCatalog
         Define("backups", "List the backup targets and policies, and their status", GetBackupsAsync, isShared: false),
         Define("backup-list target volume", "List a volume's backups in a target", ListBackupsAsync, isShared: false),
         Define("s3", "List the S3 users and buckets", GetS3OverviewAsync, isShared: false),
+        Define("bucket name", "Show a bucket with its ACL and documents", GetBucketAsync, isShared: false),
         Define("objects bucket prefix after", "List a page of a bucket's objects", ListObjectsAsync, isShared: false),
     ];
 
@@ -320,6 +321,9 @@ internal static class QueryCatalog
         IReadOnlyList<S3BucketInfo> buckets = await context.Admin.S3.ListBucketsAsync(user: null, context.Token);
         return new S3Overview(users, buckets);
     }
+
+    private static Task<S3BucketDetails> GetBucketAsync(QueryContext context) =>
+        context.Admin.S3Buckets.GetAsync(context.Values[0], context.Token);
 
     private static Task<S3ObjectPage> ListObjectsAsync(QueryContext context)
     {

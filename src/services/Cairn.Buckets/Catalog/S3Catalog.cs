@@ -178,15 +178,8 @@ public sealed class S3Catalog
         async Task<BucketRecord> ApplyAsync(CatalogTransaction transaction)
         {
             BucketRecord current = await transaction.GetBucketAsync(alias);
-            UserRecord? owner = await transaction.GetAsync<UserRecord>(Users + current.Owner);
-            if (owner is { Buckets: > 0 })
-            {
-                owner.Buckets--;
-                transaction.Set(Users + current.Owner, owner);
-            }
-
+            await BucketStore.ReleaseFromOwnerAsync(transaction, current);
             transaction.Remove(Buckets + current.Name);
-            transaction.Remove(GetOwnedPrefix(current.Owner) + current.Name);
             return current;
         }
     }

@@ -148,7 +148,8 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         {
             throw new S3Exception(
                 S3Error.DeleteConflict,
-                $"The user '{name}' owns buckets. Remove them first, or suspend the user."
+                $"The user '{name}' owns {user.Buckets} bucket(s); list them with 'cairn s3 buckets --user {name}', "
+                    + "and run 'cairn s3 bucket transfer' or 'cairn s3 bucket rm' for each."
             );
         }
 
@@ -332,8 +333,10 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
             );
         }
 
+        SettingsRecord? settings = await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings);
         UserRecord created = user.Clone();
         created.Id = options.NewId();
+        created.Quota ??= settings?.DefaultQuota;
         transaction.Remove(S3Catalog.RemovedUsers + name);
         await AddKeyAsync(transaction, created, keyId, secret, seal);
         return await SaveAsync(transaction, oldEmail: "", created);

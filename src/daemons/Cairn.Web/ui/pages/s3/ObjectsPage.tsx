@@ -7,6 +7,7 @@ import { formatBytes, formatTime } from "../../format";
 import { linkTo } from "../../routes";
 import { codeColumn, type Column } from "../../table/columns";
 import { Table } from "../../table/Table";
+import { BucketDetailsCard } from "./BucketAdministration";
 
 /** An object, or a common prefix of objects. A prefix has only a key. */
 type Entry = Api["S3ObjectInfo"];
@@ -61,6 +62,7 @@ export function ObjectsPage({ bucket, prefix, after }: ObjectsPageProps) {
           )}
         </Loaded>
       </Card>
+      {!prefix && <BucketDetailsCard name={bucket} />}
     </Page>
   );
 }

@@ -10,6 +10,7 @@ import type { PageProps } from "../../routes";
 import { bytesColumn, codeColumn, countColumn, linkColumn, statusColumn, type Column } from "../../table/columns";
 import { Table } from "../../table/Table";
 import type { Status } from "../../tone";
+import { BucketButtons } from "./BucketAdministration";
 import { ObjectsPage } from "./ObjectsPage";
 
 type Bucket = Api["S3BucketInfo"];
@@ -49,11 +50,19 @@ function BucketsCard({ buckets }: Api["S3Overview"]) {
     bytesColumn("Size", (bucket) => bucket.bytes),
     bytesColumn("Stored", (bucket) => bucket.stored_bytes),
   ];
+  if (buckets.some((bucket) => bucket.damage)) {
+    columns.push({ title: "Damage", value: (bucket) => bucket.damage ?? "" });
+  }
 
   function renderActions(selected: Bucket[]) {
     const quotaValues = getInitialQuota(selected);
     const eachBucket = selected.map((bucket) => ({ bucket: bucket.name, ...quotaValues }));
-    return <ActionButton id="s3-quota-bucket" values={eachBucket} />;
+    return (
+      <>
+        <ActionButton id="s3-quota-bucket" values={eachBucket} />
+        <BucketButtons names={selected.map((bucket) => bucket.name)} />
+      </>
+    );
   }
 
   return (
