@@ -20,18 +20,21 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
     /// <summary>The actions that have succeeded.</summary>
     public HashSet<string> Done { get; } = [];
 
-    public static async Task<ConsoleBrowser> OpenAsync(string url)
-    {
-        IPlaywright playwright = await Playwright.CreateAsync();
-        float limit = (float)Hang.Limit.TotalMilliseconds;
-        IBrowser browser = await playwright.Chromium.LaunchAsync(
+    public static Task<IBrowser> LaunchAsync(IPlaywright playwright) =>
+        playwright.Chromium.LaunchAsync(
             new()
             {
                 ExecutablePath = "/usr/bin/chromium",
                 Args = ["--no-proxy-server"],
-                Timeout = limit,
+                Timeout = (float)Hang.Limit.TotalMilliseconds,
             }
         );
+
+    public static async Task<ConsoleBrowser> OpenAsync(string url)
+    {
+        IPlaywright playwright = await Playwright.CreateAsync();
+        float limit = (float)Hang.Limit.TotalMilliseconds;
+        IBrowser browser = await LaunchAsync(playwright);
         IPage page = await browser.NewPageAsync(new() { IgnoreHTTPSErrors = true });
         ConsoleBrowser opened = new(playwright, browser, page);
         page.SetDefaultTimeout(limit);
