@@ -54,10 +54,8 @@ public sealed class Bucket
 
     public BucketRecord Record { get; }
 
-    /// <summary>
-    /// The ID and the record of the access key that the request has used, which must still be valid when it commits.
-    /// </summary>
-    public (string Id, AccessKeyRecord Record)? AccessKey { get; set; }
+    /// <summary>What the request was authenticated with, which must still be valid when it commits.</summary>
+    public ICredential? Credential { get; set; }
 
     /// <summary>
     /// Describes the client's request for the events of its writes: who has sent it, and which event it causes unless
@@ -276,7 +274,10 @@ public sealed class Bucket
         }
 
         S3CatalogView view = await Store.Catalog.GetViewAsync();
-        await view.RequireValidAsync(AccessKey, token);
+        if (Credential is not null)
+        {
+            await Credential.RequireValidAsync(view, token);
+        }
 
         UserRecord? owner = await view.FindUserAsync(Record.Owner, token);
         if (owner is { IsSuspended: true })

@@ -29,7 +29,9 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     public S3Catalog Catalog { get; } = new(client, pool, options);
 
-    public UserDirectory Users => new(Catalog, options);
+    public UserDirectory Users => new(this);
+
+    public IdentityStore Identities => new(this);
 
     public EndpointDirectory Endpoints => new(this);
 

@@ -54,7 +54,8 @@ public sealed class SecretKeyTests : IAsyncLifetime
 
         // A request that began before the conversion is not taken for one with a revoked key.
         S3CatalogView view = await store.Catalog.GetViewAsync();
-        await view.RequireValidAsync((old.AccessKey, oldRecord), default);
+        AccessKeyCredential credential = new(old.AccessKey, oldRecord, Caller.ForUser(old.User));
+        await credential.RequireValidAsync(view, default);
 
         // The advice for an altered record contains nothing that a shell would run.
         Assert.DoesNotContain("$(", AccessKeySecrets.FormatRemedy("$(a)", "$(b)"), StringComparison.Ordinal);

@@ -255,7 +255,7 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
     {
         ServiceKeyring keyring = new(ServiceKeyOwner.S3, () => new ServiceClient(ThiefOptions), TimeProvider.System);
         ServiceKey serviceKey = await keyring.GetCurrentAsync();
-        await _store.Users.AddKeyAsync("alice", "SEALED", Secret, serviceKey.Seal, default);
+        await _store.Users.AddKeyAsync("alice", new NewAccessKey("SEALED", Secret, serviceKey.Seal), default);
 
         AccessKeyRecord plain = new() { User = "alice", PlainSecret = Secret };
         await _store.Pool.SetOmapAsync("catalog", [new(S3Catalog.Keys + "PLAIN", plain.ToByteArray())]);

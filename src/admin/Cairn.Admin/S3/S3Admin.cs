@@ -1,5 +1,4 @@
 using System.Net;
-using System.Security.Cryptography;
 using Cairn.Admin.Auth;
 using Cairn.Admin.Encryption;
 using Cairn.Admin.Losses;
@@ -36,13 +35,7 @@ public sealed class S3Admin
     public const string Client = ClientCaps.S3Gateway;
 
     private const string DefaultDataPool = "s3-data";
-    private const int DefaultMaxBuckets = 1000;
     private const int PageSize = 1000;
-
-    private const string AccessKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-    private const int AccessKeyLength = 20;
-    private const string SecretKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
-    private const int SecretKeyLength = 40;
 
     private readonly MonitorConnection _monitors;
 
@@ -423,7 +416,7 @@ public sealed class S3Admin
     )
     {
         S3Credentials key = CreateCredentials(name);
-        UserRecord user = new() { Name = name, MaxBuckets = DefaultMaxBuckets };
+        UserRecord user = new() { Name = name, MaxBuckets = UserDirectory.DefaultMaxBuckets };
         Apply(settings ?? new S3UserSettings(), user);
 
         await RunWithLatestMapAsync(CreateAsync, cancellationToken);
@@ -511,10 +504,14 @@ public sealed class S3Admin
         await RunWithLatestMapAsync(AddAsync, cancellationToken);
         return key;
 
-        async Task<UserRecord> AddAsync(BucketStore store)
+        async Task<AccessKeyRecord> AddAsync(BucketStore store)
         {
             SecretSealer seal = await GetSealerAsync(cancellationToken);
-            return await store.Users.AddKeyAsync(user, key.AccessKey, key.SecretKey, seal, cancellationToken);
+            return await store.Users.AddKeyAsync(
+                user,
+                new NewAccessKey(key.AccessKey, key.SecretKey, seal),
+                cancellationToken
+            );
         }
     }
 
@@ -878,12 +875,8 @@ public sealed class S3Admin
         return caps.Allows(Access.Read | Access.Write, pool, BucketStore.Name, name: null);
     }
 
-    private static S3Credentials CreateCredentials(string user)
-    {
-        string accessKey = RandomNumberGenerator.GetString(AccessKeyAlphabet, AccessKeyLength);
-        string secretKey = RandomNumberGenerator.GetString(SecretKeyAlphabet, SecretKeyLength);
-        return new S3Credentials(user, accessKey, secretKey);
-    }
+    private static S3Credentials CreateCredentials(string user) =>
+        new(user, NewAccessKey.GenerateId(), NewAccessKey.GenerateSecret());
 
     private static void Apply(S3UserSettings settings, UserRecord user)
     {
@@ -1108,7 +1101,7 @@ public sealed class S3Admin
             return ErrorCode.ConcurrentChange;
         }
 
-        if (error.Error == S3Error.QuotaExceeded)
+        if (error.Error is S3Error.QuotaExceeded or S3Error.LimitExceeded)
         {
             return ErrorCode.LimitExceeded;
         }

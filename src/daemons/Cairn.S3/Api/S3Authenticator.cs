@@ -10,10 +10,10 @@ namespace Cairn.S3.Api;
 /// </summary>
 internal sealed class S3Authenticator(S3Call call)
 {
-    public Caller Caller { get; private set; } = Caller.Anonymous;
+    public Caller Caller => Credential?.Caller ?? Caller.Anonymous;
 
-    /// <summary>The key that the request was signed with, as it was stored at that time.</summary>
-    public (string Id, AccessKeyRecord Record)? AccessKey { get; private set; }
+    /// <summary>Null if the request is anonymous.</summary>
+    public ICredential? Credential { get; private set; }
 
     public RequestSignature? VerifiedSignature { get; private set; }
 
@@ -38,16 +38,19 @@ internal sealed class S3Authenticator(S3Call call)
 
         string secret = await ReadSecretAsync(signature.AccessKey, key);
 
-        // Verify throws if the signature is wrong, so only the holder of the key learns that its user is suspended.
+        // Verify throws if the signature is wrong, so only the holder of the key learns why it is refused.
         Signer = signature.Verify(secret);
         VerifiedSignature = signature;
         Require(!user.IsSuspended, UserSuspended, "The user is suspended.");
+        Require(!key.IsInactive, InvalidAccessKeyId, "The access key is disabled.");
+        bool hasExpired = key.ExpiresMs != 0 && key.ExpiresMs <= call.Gateway.Store.NowMs;
+        Require(!hasExpired, InvalidAccessKeyId, "The access key has expired.");
 
-        Caller = Caller.ForUser(user.Name);
-        AccessKey = (signature.AccessKey, key);
+        Caller caller = await Callers.ForKeyAsync(call.View, user, key, call.Token);
+        Credential = new AccessKeyCredential(signature.AccessKey, key, caller);
 
         // A POST form is authenticated after its bucket has been opened.
-        call.Bucket?.AccessKey = AccessKey;
+        call.Bucket?.Credential = Credential;
     }
 
     /// <summary>Unseals a key's secret. If that fails, the gateway reports the error to the cluster's health.</summary>

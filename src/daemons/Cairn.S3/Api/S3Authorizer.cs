@@ -240,8 +240,12 @@ internal static class S3Authorizer
             return;
         }
 
-        S3CatalogView current = await call.Gateway.Store.Catalog.GetViewAsync();
-        await current.RequireValidAsync(call.Authenticator.AccessKey, call.Token);
+        ICredential? credential = call.Authenticator.Credential;
+        if (credential is not null)
+        {
+            S3CatalogView current = await call.Gateway.Store.Catalog.GetViewAsync();
+            await credential.RequireValidAsync(current, call.Token);
+        }
     }
 
     private static AccessRequest Describe(S3Call call, string action, string key, ObjectRecord? version = null) =>

@@ -94,7 +94,7 @@ internal sealed class S3Call : IDisposable
         S3Authorizer.CheckBucketOwner(record, owner, expectedOwner: Request[ownerHeader]);
 
         Bucket bucket = Gateway.Store.Open(record, owner);
-        bucket.AccessKey = Authenticator.AccessKey;
+        bucket.Credential = Authenticator.Credential;
         BucketConfig config = BucketConfig.Of(record);
         if (config.Problems.Count > 0)
         {

@@ -29,7 +29,12 @@ internal static class S3Users
 
     /// <summary>Whether the principal of a policy, named as in <see cref="Caller.Principals"/>, exists.</summary>
     public static async Task<bool> ExistsAsync(S3Call call, string principal) =>
-        await call.View.FindUserAsync(principal, call.Token) is not null;
+        principal.Split('/') switch
+        {
+            ["role", string role] => await call.View.FindRoleAsync(role, call.Token) is not null,
+            ["assumed-role", string role, _] => await call.View.FindRoleAsync(role, call.Token) is not null,
+            _ => await call.View.FindUserAsync(principal, call.Token) is not null,
+        };
 
     /// <summary>Returns a function that formats the ID and the display name of any of these users.</summary>
     public static async Task<Func<string, XElement[]>> DescribeAsync(S3Call call, IEnumerable<string> users)

@@ -12,6 +12,9 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
     /// </summary>
     private const int MaxRecordBytes = 200 << 10;
 
+    /// <summary>No entry has a longer name, but a principal in a policy can.</summary>
+    private const int MaxNameLength = 512;
+
     /// <summary>The stored values of the entries that have been read. Null stands for a missing entry.</summary>
     private readonly SortedDictionary<string, byte[]?> _read = new(StringComparer.Ordinal);
 
@@ -46,7 +49,7 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
     public async Task<UserRecord> GetUserAsync(ResourceReference reference)
     {
         UserRecord user = await GetAsync<UserRecord>(S3Catalog.Users + reference.Name)
-            ?? throw new S3Exception(S3Error.NoSuchUser, $"The user '{reference}' does not exist.");
+            ?? throw new S3Exception(S3Error.NoSuchEntity, $"The user '{reference}' does not exist.");
         S3Catalog.RequireIdentity("user", reference, user.Id);
         return user;
     }
@@ -57,12 +60,16 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
         AccessKeyRecord? key = await GetAsync<AccessKeyRecord>(S3Catalog.Keys + reference.Name);
         if (key is null || key.User != user)
         {
-            throw new S3Exception(S3Error.NoSuchKey, $"The user '{user}' has no access key '{reference}'.");
+            throw new S3Exception(S3Error.NoSuchEntity, $"The user '{user}' has no access key '{reference}'.");
         }
 
         S3Catalog.RequireIdentity("access key", reference, key.Id);
         return key;
     }
+
+    /// <summary>Like <see cref="GetAsync"/>, for an entry whose content does not matter.</summary>
+    public async Task<bool> ExistsAsync(string name) =>
+        name.Length <= MaxNameLength && await GetAsync<Google.Protobuf.WellKnownTypes.Empty>(name) is not null;
 
     /// <summary>Gets the current record of a bucket.</summary>
     /// <exception cref="S3Exception">The bucket has been removed, even if another one now has its name.</exception>

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Cairn.Buckets.Policies;
 using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Losses;
@@ -17,6 +18,14 @@ public sealed class S3Catalog
     internal const string ConfigSizes = "config-size/";
     internal const string Users = "user/";
     internal const string RemovedUsers = "removed-user/";
+    internal const string Groups = "group/";
+    internal const string Roles = "role/";
+    internal const string RemovedRoles = "removed-role/";
+    internal const string Policies = "policy/";
+    internal const string Providers = "oidc-provider/";
+    internal const string Links = "link/";
+    internal const string Linked = "linked/";
+    internal const string Counts = "count/";
     internal const string Emails = "email/";
     internal const string Keys = "key/";
     internal const string Buckets = "bucket/";
@@ -62,6 +71,9 @@ public sealed class S3Catalog
     /// </summary>
     public bool IsRevoked(AccessKeyRecord key) =>
         key.LockoutId != LockoutId || (AccessKeySecrets.IsPlain(key) && IsAdopted);
+
+    /// <summary>Whether an identity provider predates the last lockout. Its tokens and sessions are then refused.</summary>
+    public bool IsRevoked(ProviderRecord provider) => provider.LockoutId != LockoutId;
 
     /// <summary>Whether a bucket predates the last lockout, and has not been approved since.</summary>
     public bool IsSuspended(BucketRecord bucket) => bucket.LockoutId != LockoutId;
@@ -236,6 +248,15 @@ public sealed class S3Catalog
     /// <summary>Returns the prefix of the entries that refer to the buckets of a user.</summary>
     internal static string GetOwnedPrefix(string user) => $"{Owned}{user}/";
 
+    /// <summary>Returns the name of the entry that the principal of a policy stands for. A session stands for its role.</summary>
+    internal static string GetEntryOfPrincipal(string principal) =>
+        principal.Split('/') switch
+        {
+            ["assumed-role", string role, _] => Roles + role,
+            ["role" or "oidc-provider", _, ..] => principal,
+            _ => Users + principal,
+        };
+
     /// <summary>Parses an entry, or returns null if it is missing.</summary>
     internal static T? Parse<T>(byte[]? raw)
         where T : class, IMessage, new()
@@ -325,6 +346,11 @@ public sealed class S3Catalog
         IMessage record = prefix switch
         {
             Users => new UserRecord(),
+            Groups => new GroupRecord(),
+            Roles => new RoleRecord(),
+            Policies => new ManagedPolicyRecord(),
+            Providers => new ProviderRecord(),
+            Counts => new CountRecord(),
             Keys => new AccessKeyRecord(),
             Buckets => new BucketRecord(),
             Orphans => new OrphanRecord(),
@@ -352,6 +378,19 @@ public sealed class S3Catalog
             case UserRecord user:
                 return name == Users + user.Name;
 
+            case GroupRecord group:
+                return name == Groups + group.Name && IdentityRules.IsValidName(group.Name);
+
+            case RoleRecord role:
+                return name == Roles + role.Name && IdentityRules.IsValidName(role.Name);
+
+            case ManagedPolicyRecord policy:
+                bool isBuiltIn = BuiltInPolicies.Find(policy.Name) is not null;
+                return name == Policies + policy.Name && IdentityRules.IsValidName(policy.Name) && !isBuiltIn;
+
+            case ProviderRecord provider:
+                return name == Providers + provider.Name;
+
             case BucketRecord bucket:
                 return name == Buckets + bucket.Name && IsValidBucketId(bucket.Id);
 
@@ -371,7 +410,7 @@ public sealed class S3Catalog
     /// <summary>An ID is part of object names. With other characters, it could name the objects of another bucket.</summary>
     private static bool IsValidBucketId(string id) => id.Length > 0 && id.All(char.IsAsciiLetterOrDigit);
 
-    private async IAsyncEnumerable<T> ListAsync<T>(
+    internal async IAsyncEnumerable<T> ListAsync<T>(
         string prefix,
         string after,
         [EnumeratorCancellation] CancellationToken token

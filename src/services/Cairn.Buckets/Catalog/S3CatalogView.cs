@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Cairn.Buckets.Policies;
 
 namespace Cairn.Buckets.Catalog;
 
@@ -35,6 +36,21 @@ public sealed class S3CatalogView
     public ValueTask<UserRecord?> FindUserAsync(string name, CancellationToken token) =>
         FindAsync<UserRecord>(S3Catalog.Users, name, token);
 
+    public ValueTask<GroupRecord?> FindGroupAsync(string name, CancellationToken token) =>
+        FindAsync<GroupRecord>(S3Catalog.Groups, name, token);
+
+    public ValueTask<RoleRecord?> FindRoleAsync(string name, CancellationToken token) =>
+        FindAsync<RoleRecord>(S3Catalog.Roles, name, token);
+
+    /// <summary>Finds a built-in or stored policy.</summary>
+    public async ValueTask<ManagedPolicyRecord?> FindPolicyAsync(string name, CancellationToken token) =>
+        BuiltInPolicies.Find(name) ?? await FindAsync<ManagedPolicyRecord>(S3Catalog.Policies, name, token);
+
+    /// <summary>Finds an identity provider, even one that <see cref="S3Catalog.IsRevoked(ProviderRecord)"/>.</summary>
+    /// <param name="name">See <see cref="ProviderRules.GetName"/>.</param>
+    public ValueTask<ProviderRecord?> FindProviderAsync(string name, CancellationToken token) =>
+        FindAsync<ProviderRecord>(S3Catalog.Providers, name, token);
+
     /// <summary>Returns the name of the user who has an email address, or null if there is none.</summary>
     public async Task<string?> FindUserByEmailAsync(string email, CancellationToken token)
     {
@@ -58,34 +74,6 @@ public sealed class S3CatalogView
 
     public ValueTask<EndpointRecord?> FindEndpointAsync(string name, CancellationToken token) =>
         FindAsync<EndpointRecord>(S3Catalog.Endpoints, name, token);
-
-    /// <summary>
-    /// Refuses a request whose access key has been removed, or whose user has been suspended, since it began.
-    /// </summary>
-    /// <param name="key">Null if the request is anonymous.</param>
-    public async Task RequireValidAsync((string Id, AccessKeyRecord Record)? key, CancellationToken token)
-    {
-        if (key is null)
-        {
-            return;
-        }
-
-        (string id, AccessKeyRecord usedKey) = key.Value;
-        AccessKeyRecord? currentKey = await FindKeyAsync(id, token);
-        if (currentKey is null || !AccessKeySecrets.IsSameKey(usedKey, currentKey))
-        {
-            throw CreateAccessRevoked();
-        }
-
-        UserRecord? user = await FindUserAsync(usedKey.User, token);
-        if (user is null || user.IsSuspended)
-        {
-            throw CreateAccessRevoked();
-        }
-    }
-
-    private static S3Exception CreateAccessRevoked() =>
-        new(S3Error.AccessDenied, "The access key was removed, or its user was suspended, during the request.");
 
     /// <summary>Returns an entry from the cache or the catalog, or null if it is missing.</summary>
     internal async ValueTask<T?> FindAsync<T>(string prefix, string name, CancellationToken token)

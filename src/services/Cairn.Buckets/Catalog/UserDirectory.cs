@@ -3,16 +3,26 @@ using Cairn.Common;
 namespace Cairn.Buckets.Catalog;
 
 /// <summary>Changes users and their access keys.</summary>
-public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
+public sealed class UserDirectory(BucketStore store)
 {
+    /// <summary>The number of buckets that a new user can own, unless another is chosen.</summary>
+    public const int DefaultMaxBuckets = 1000;
+
     private const int MaxKeys = 100;
     private const int MaxDisplayNameLength = 128;
 
-    /// <summary>Creates a user with one access key.</summary>
-    /// <param name="keyId">The user's first access key.</param>
+    /// <summary>Creates a user, optionally with policies and groups.</summary>
+    /// <param name="key">The user's first access key, or null.</param>
     /// <param name="reuseName">
     /// Whether to accept the name of a removed user, which ACLs and policies may still refer to.
     /// </param>
+    public Task<UserRecord> CreateAsync(UserRecord user, NewAccessKey? key, bool reuseName, CancellationToken token)
+    {
+        ValidateOptions(key);
+        return store.Catalog.UpdateAsync(transaction => AddUserAsync(transaction, user, key, reuseName, token), token);
+    }
+
+    /// <summary>Creates a user with one access key that is not restricted.</summary>
     public Task<UserRecord> CreateAsync(
         UserRecord user,
         string keyId,
@@ -20,13 +30,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         SecretSealer seal,
         bool reuseName,
         CancellationToken token
-    )
-    {
-        return catalog.UpdateAsync(
-            transaction => AddUserAsync(transaction, user, keyId, secret, seal, reuseName),
-            token
-        );
-    }
+    ) => CreateAsync(user, new NewAccessKey(keyId, secret, seal), reuseName, token);
 
     /// <summary>
     /// Creates a user with its access keys. If the name is taken, that user keeps its attributes, and gets the keys only if
@@ -37,7 +41,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     {
         UserRecord settings = description.Settings ?? new UserRecord();
         ValidateName(settings.Name);
-        return catalog.UpdateAsync(ApplyAsync, token);
+        return store.Catalog.UpdateAsync(ApplyAsync, token);
 
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {
@@ -47,14 +51,14 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
                 return existing;
             }
 
-            UserRecord user = existing ?? new UserRecord(settings) { Id = options.NewId(), Buckets = 0 };
+            UserRecord user = existing ?? new UserRecord(settings) { Id = store.Options.NewId(), Buckets = 0 };
 
             // The keys of a suspended user must not start to work because an earlier import has created that user.
             user.IsSuspended |= settings.IsSuspended;
             user.AccessKeys.Clear();
             foreach (Pair key in description.Keys)
             {
-                await AddKeyAsync(transaction, user, key.Name, key.Value, seal);
+                await AddKeyAsync(transaction, user, new NewAccessKey(key.Name, key.Value, seal));
             }
 
             transaction.Remove(S3Catalog.RemovedUsers + user.Name);
@@ -75,13 +79,39 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         }
     }
 
-    public Task<UserRecord> AddKeyAsync(
-        ResourceReference name,
-        string keyId,
-        string secret,
-        SecretSealer seal,
+    /// <summary>Adds an access key to a user, and returns the key's record.</summary>
+    public Task<AccessKeyRecord> AddKeyAsync(ResourceReference name, NewAccessKey key, CancellationToken token)
+    {
+        ValidateOptions(key);
+        return store.Catalog.UpdateAsync(ApplyAsync, token);
+
+        async Task<AccessKeyRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            UserRecord user = await transaction.GetUserAsync(name);
+            AccessKeyRecord added = await AddKeyAsync(transaction, user, key);
+            transaction.Set(S3Catalog.Users + user.Name, user);
+            return added;
+        }
+    }
+
+    /// <summary>Enables or disables an access key, and returns its record.</summary>
+    public Task<AccessKeyRecord> SetKeyActiveAsync(
+        string name,
+        ResourceReference key,
+        bool isActive,
         CancellationToken token
-    ) => UpdateAsync(name, (transaction, user) => AddKeyAsync(transaction, user, keyId, secret, seal), token);
+    )
+    {
+        return store.Catalog.UpdateAsync(ApplyAsync, token);
+
+        async Task<AccessKeyRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            AccessKeyRecord record = await transaction.GetKeyAsync(name, key);
+            record.IsInactive = !isActive;
+            transaction.Set(S3Catalog.Keys + key.Name, record);
+            return record;
+        }
+    }
 
     public Task<UserRecord> RemoveKeyAsync(string name, ResourceReference key, CancellationToken token)
     {
@@ -104,15 +134,18 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         // A thief may have written keys without users, and users who list missing keys, so the two are cleaned
         // separately.
         int count = 0;
-        await foreach ((string id, _) in catalog.ListKeysAsync(token))
+        await foreach ((string id, _) in store.Catalog.ListKeysAsync(token))
         {
-            bool isRemoved = await catalog.UpdateAsync(transaction => TryRemoveRevokedKeyAsync(transaction, id), token);
+            bool isRemoved = await store.Catalog.UpdateAsync(
+                transaction => TryRemoveRevokedKeyAsync(transaction, id),
+                token
+            );
             count += isRemoved ? 1 : 0;
         }
 
-        await foreach (UserRecord user in catalog.ListUsersAsync(token))
+        await foreach (UserRecord user in store.Catalog.ListUsersAsync(token))
         {
-            await catalog.UpdateAsync(transaction => DropMissingKeysAsync(transaction, user.Name), token);
+            await store.Catalog.UpdateAsync(transaction => DropMissingKeysAsync(transaction, user.Name), token);
         }
 
         return count;
@@ -121,14 +154,17 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     /// <summary>Returns a reference to the user who has a name now.</summary>
     public async Task<ResourceReference> ResolveAsync(string name, CancellationToken token)
     {
-        UserRecord user = await catalog.UpdateAsync(transaction => transaction.GetUserAsync(name), token);
+        UserRecord user = await store.Catalog.UpdateAsync(transaction => transaction.GetUserAsync(name), token);
         return new ResourceReference(name, user.Id);
     }
 
     /// <summary>Returns a reference to an access key that a user has now.</summary>
     public async Task<ResourceReference> ResolveKeyAsync(string name, string keyId, CancellationToken token)
     {
-        AccessKeyRecord key = await catalog.UpdateAsync(transaction => transaction.GetKeyAsync(name, keyId), token);
+        AccessKeyRecord key = await store.Catalog.UpdateAsync(
+            transaction => transaction.GetKeyAsync(name, keyId),
+            token
+        );
         return new ResourceReference(keyId, key.Id);
     }
 
@@ -136,12 +172,21 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     /// Removes a user who owns no buckets. The name is recorded, so that it is not reused by accident.
     /// </summary>
     public Task<UserRecord> RemoveAsync(ResourceReference name, CancellationToken token) =>
-        catalog.UpdateAsync(transaction => RemoveUserAsync(transaction, name), token);
+        RemoveAsync(name, Dependents.Remove, token);
+
+    /// <summary>Removes a user who owns no buckets.</summary>
+    /// <param name="dependents">What happens if it has access keys, groups or policies.</param>
+    public Task<UserRecord> RemoveAsync(ResourceReference name, Dependents dependents, CancellationToken token) =>
+        store.Catalog.UpdateAsync(transaction => RemoveUserAsync(transaction, name, dependents), token);
 
     /// <summary>
     /// Removes a user's entries from the catalog, leaves a tombstone, and returns the removed record.
     /// </summary>
-    private static async Task<UserRecord> RemoveUserAsync(CatalogTransaction transaction, ResourceReference name)
+    private static async Task<UserRecord> RemoveUserAsync(
+        CatalogTransaction transaction,
+        ResourceReference name,
+        Dependents dependents
+    )
     {
         UserRecord user = await transaction.GetUserAsync(name);
         if (user.Buckets > 0)
@@ -159,7 +204,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         }
 
         transaction.Remove(S3Catalog.Emails + user.Email);
-        transaction.Remove(S3Catalog.Users + user.Name);
+        IdentityEditor.Remove(transaction, user, dependents);
         transaction.Set(S3Catalog.RemovedUsers + user.Name, new ReferenceRecord { Name = user.Name });
         return user;
     }
@@ -219,7 +264,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     private async Task<bool> TryRemoveRevokedKeyAsync(CatalogTransaction transaction, string id)
     {
         AccessKeyRecord? key = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id);
-        if (key is null || !catalog.IsRevoked(key))
+        if (key is null || !store.Catalog.IsRevoked(key))
         {
             return false;
         }
@@ -229,32 +274,34 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     }
 
     /// <summary>Adds an access key to the catalog and to the user's record, which the caller must then save.</summary>
-    private async Task AddKeyAsync(
-        CatalogTransaction transaction,
-        UserRecord user,
-        string id,
-        string secret,
-        SecretSealer seal
-    )
+    private async Task<AccessKeyRecord> AddKeyAsync(CatalogTransaction transaction, UserRecord user, NewAccessKey key)
     {
-        Require(
-            IsToken(id, minLength: 3, maxLength: 128, "._-"),
-            "An access key is 3 to 128 letters, digits and characters from ._-."
-        );
-        Require(
-            IsToken(secret, minLength: 16, maxLength: 128, "._-+/="),
-            "A secret key is 16 to 128 letters, digits and characters from ._-+/=."
-        );
-        Require(user.AccessKeys.Count < MaxKeys, $"A user can have {MaxKeys} access keys.");
+        AccessKeyRecord record = key.CreateRecord(user.Name);
+        IdentityRules.RequireWithinLimit(user.AccessKeys.Count < MaxKeys, $"A user can have {MaxKeys} access keys.");
 
-        AccessKeyRecord? existing = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id);
-        RequireNew(existing, $"The access key '{id}' already exists.");
+        AccessKeyRecord? existing = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + key.Id);
+        RequireNew(existing, $"The access key '{key.Id}' already exists.");
 
-        user.AccessKeys.Add(id);
-        AccessKeyRecord key = AccessKeySecrets.CreateRecord(id, user.Name, secret, seal);
-        key.Id = options.NewId();
-        key.LockoutId = catalog.LockoutId;
-        transaction.Set(S3Catalog.Keys + id, key);
+        user.AccessKeys.Add(key.Id);
+        record.Id = store.Options.NewId();
+        record.LockoutId = store.Catalog.LockoutId;
+        record.CreatedMs = store.NowMs;
+        transaction.Set(S3Catalog.Keys + key.Id, record);
+        return record;
+    }
+
+    private void ValidateOptions(NewAccessKey? key)
+    {
+        if (key is null)
+        {
+            return;
+        }
+
+        Require(key.ExpiresMs == 0 || key.ExpiresMs > store.NowMs, "The access key would already have expired.");
+        if (key.Restriction.Length > 0)
+        {
+            IdentityRules.ParsePolicy(key.Restriction);
+        }
     }
 
     private static void ValidateName(string name)
@@ -279,7 +326,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
 
     /// <summary>Validates and stores a user, and updates the entry that maps the email address to the user.</summary>
     /// <param name="oldEmail">The address that is stored now, or empty if there is none.</param>
-    private static async Task<UserRecord> SaveAsync(CatalogTransaction transaction, string oldEmail, UserRecord user)
+    private async Task<UserRecord> SaveAsync(CatalogTransaction transaction, string oldEmail, UserRecord user)
     {
         ValidateAttributes(user);
 
@@ -302,18 +349,17 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
             }
         }
 
-        transaction.Set(S3Catalog.Users + user.Name, user);
+        await new IdentityEditor(store).SaveAsync(transaction, user);
         return user;
     }
 
-    /// <summary>Adds a user and its first access key to the catalog, and returns the stored record.</summary>
+    /// <summary>Adds a user, and any first access key, to the catalog, and returns the stored record.</summary>
     private async Task<UserRecord> AddUserAsync(
         CatalogTransaction transaction,
         UserRecord user,
-        string keyId,
-        string secret,
-        SecretSealer seal,
-        bool reuseName
+        NewAccessKey? key,
+        bool reuseName,
+        CancellationToken token
     )
     {
         string name = user.Name;
@@ -335,10 +381,17 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
 
         SettingsRecord? settings = await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings);
         UserRecord created = user.Clone();
-        created.Id = options.NewId();
+        created.Id = store.Options.NewId();
         created.Quota ??= settings?.DefaultQuota;
         transaction.Remove(S3Catalog.RemovedUsers + name);
-        await AddKeyAsync(transaction, created, keyId, secret, seal);
+        if (key is not null)
+        {
+            await AddKeyAsync(transaction, created, key);
+        }
+
+        IdentityEditor editor = new(store);
+        created.Iam = editor.Stamp(user.Iam);
+        await editor.CountCreationAsync(transaction, S3Catalog.Users, IdentityRules.MaxUsers, token);
         return await SaveAsync(transaction, oldEmail: "", created);
     }
 
@@ -349,7 +402,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         CancellationToken token
     )
     {
-        return catalog.UpdateAsync(ApplyAsync, token);
+        return store.Catalog.UpdateAsync(ApplyAsync, token);
 
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {

@@ -52,6 +52,7 @@ public static class PlainAccessKeys
 
         AccessKeyRecord converted = AccessKeySecrets.CreateRecord(id, key.User, key.PlainSecret, seal);
         converted.IsConverted = true;
+        converted.IsInactive = key.IsInactive;
         transaction.Set(S3Catalog.Keys + id, converted);
         return true;
     }

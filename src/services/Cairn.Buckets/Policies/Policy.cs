@@ -48,6 +48,9 @@ public sealed class Policy
         Searches = statements.Sum(static statement => statement.Searches);
     }
 
+    /// <summary>The text that it was parsed from.</summary>
+    public required string Document { get; init; }
+
     /// <summary>Why a part of a stored policy could not be parsed, or null if all of it could.</summary>
     public string? Problem { get; }
 

@@ -108,6 +108,13 @@ internal sealed class PolicyCondition
         }
     }
 
+    /// <summary>Whether it holds only for the values that it lists, and none of those is a bare wildcard.</summary>
+    public bool RequiresListedValue =>
+        !_operator.IsNegated
+        && !HoldsIfAbsent
+        && _operator.Comparison != Comparison.Null
+        && !_patterns.Any(static pattern => pattern.Source.AsSpan().Trim("*?").IsEmpty);
+
     /// <summary>Whether the operator can ever find the value of the key among those of the policy.</summary>
     public bool SuitsKey =>
         _operator.Comparison switch

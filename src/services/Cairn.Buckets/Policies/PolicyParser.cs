@@ -34,10 +34,10 @@ internal sealed class PolicyParser(PolicyKind kind)
         catch (Exception e) when (IsMalformed(e))
         {
             string problem = e is S3Exception ? e.Message : $"A policy must be a JSON object: {e.Message}";
-            return new Policy([], problem, hasUnreadableDenial: true);
+            return new Policy([], problem, hasUnreadableDenial: true) { Document = json };
         }
 
-        return new Policy([.. _statements], _problem, _hasUnreadableDenial);
+        return new Policy([.. _statements], _problem, _hasUnreadableDenial) { Document = json };
     }
 
     /// <summary>A JSON value of an unexpected kind causes an InvalidOperationException when it is read.</summary>
