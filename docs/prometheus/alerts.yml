@@ -343,7 +343,8 @@ groups:
           command: "cairn host ls; cairn host maintenance exit HOST"
       - alert: CairnClientsRejected
         expr: >-
-          (ceph_health_detail{name=~"CLIENT_CONNECTIONS_REJECTED|CLIENT_EXCEEDS_LIMITS"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"CLIENT_CONNECTIONS_REJECTED|CLIENT_EXCEEDS_LIMITS|S3_CLIENT_EXCEEDS_LIMITS"} == 1)
+          unless on (cluster, name) cairn_health_muted
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -25,6 +25,7 @@ public sealed class ServiceHealthTests
         "GATEWAY_DOWN",
         "GATEWAY_ERROR",
         "RECENT_CRASH",
+        "S3_CLIENT_EXCEEDS_LIMITS",
         "SERVICE_CERTIFICATE_EXPIRING",
         "SERVICE_DOWN",
     ];
@@ -135,6 +136,18 @@ public sealed class ServiceHealthTests
     {
         Report("client.s3", ServiceKind.Nbd, new() { Problems = { "run this" }, MetricsProblem = "in use" });
         Assert.Equal(["DAEMON_METRICS_UNAVAILABLE"], Evaluate());
+    }
+
+    [Fact]
+    public void A_client_that_exceeds_the_limits_of_a_gateway_is_reported_for_as_long_as_it_does()
+    {
+        ClientExcess excess = new() { Client = "user \e[2J", Resource = "bytes per second" };
+        Report("client.s3", ServiceKind.S3, new() { ClientExcesses = { excess } });
+        Assert.Equal(["S3_CLIENT_EXCEEDS_LIMITS"], Evaluate());
+        Assert.Equal("user ?[2J", Assert.Single(Services).Condition.ClientExcesses[0].Client);
+
+        Report("client.s3", ServiceKind.S3, new());
+        Assert.Empty(Evaluate());
     }
 
     [Fact]

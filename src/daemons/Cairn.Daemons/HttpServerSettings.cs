@@ -18,8 +18,10 @@ public sealed record HttpServerSettings
 
     public required int MaxConnections { get; init; }
 
-    /// <summary>The limit for one client address, or null for none.</summary>
-    public int? MaxConnectionsPerAddress { get; init; }
+    public required int MaxConnectionsPerAddress { get; init; }
+
+    /// <summary>The networks of proxies, to which the limits for one address do not apply.</summary>
+    public IReadOnlyList<IPNetwork> TrustedProxies { get; init; } = [];
 
     /// <summary>How much of a connection's input is buffered before it is read.</summary>
     public required int MaxReadBufferBytes { get; init; }

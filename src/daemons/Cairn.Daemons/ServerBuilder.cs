@@ -74,20 +74,26 @@ public static class ServerBuilder
         return builder;
     }
 
-    /// <summary>Creates a server for HTTP and HTTPS. The caller adds its own limits and handlers.</summary>
+    /// <summary>
+    /// Creates a server for HTTP and HTTPS. The caller adds its own limits and handlers, and must report each request
+    /// to its <see cref="LimitedConnection"/>, as <see cref="AddressLimiter.ServeRequestAsync"/> does.
+    /// </summary>
     public static WebApplicationBuilder CreateHttp(HttpServerSettings settings, TimeProvider time)
     {
         WebApplicationBuilder builder = CreateEmpty();
         DaemonLogging.AddLogging(builder.Logging, time);
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = settings.StopTimeout);
-        if (settings.MaxConnectionsPerAddress is int limit)
-        {
-            builder.Services.AddSingleton(_ => new AddressLimiter(limit));
-        }
+        AddressLimiter limiter = new(
+            settings.MaxConnections,
+            settings.MaxConnectionsPerAddress,
+            settings.TrustedProxies,
+            time
+        );
+        builder.Services.AddSingleton(limiter);
 
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
         builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = settings.MaxReadBufferBytes);
-        builder.WebHost.ConfigureKestrel(kestrel => ConfigureHttp(kestrel, settings));
+        builder.WebHost.ConfigureKestrel(kestrel => ConfigureHttp(kestrel, settings, limiter));
         return builder;
     }
 
@@ -110,32 +116,29 @@ public static class ServerBuilder
         return builder;
     }
 
-    private static void ConfigureHttp(KestrelServerOptions kestrel, HttpServerSettings settings)
+    private static void ConfigureHttp(KestrelServerOptions kestrel, HttpServerSettings settings, AddressLimiter limiter)
     {
+        // Kestrel's limit on connections is not used, because it refuses the new ones instead of evicting idle ones.
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxConcurrentConnections = settings.MaxConnections;
         kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
-
-        AddressLimiter? limiter = kestrel.ApplicationServices.GetService<AddressLimiter>();
-        kestrel.ConfigureEndpointDefaults(listen =>
-        {
-            listen.Protocols = settings.Protocols;
-            if (limiter is not null)
-            {
-                listen.Use(next => connection => limiter.ServeAsync(connection, next));
-            }
-        });
+        kestrel.ConfigureEndpointDefaults(listen => listen.Protocols = settings.Protocols);
 
         foreach (IPEndPoint address in settings.Http)
         {
-            kestrel.Listen(address);
+            kestrel.Listen(address, listen =>
+                listen.Use(next => connection => limiter.ServeAsync(connection, isTls: false, next))
+            );
         }
 
         ServerCertificate? certificate = settings.Certificate;
         foreach (IPEndPoint address in settings.Https)
         {
             Invariant.Require(certificate is not null, "HTTPS needs a certificate");
-            kestrel.Listen(address, listen => listen.UseHttps(certificate.Tls));
+            kestrel.Listen(address, listen =>
+            {
+                listen.Use(next => connection => limiter.ServeAsync(connection, isTls: true, next));
+                listen.UseHttps(certificate.Tls);
+            });
         }
     }
 

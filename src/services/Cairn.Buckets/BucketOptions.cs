@@ -9,6 +9,8 @@ namespace Cairn.Buckets;
 /// </summary>
 public sealed record BucketOptions
 {
+    public const int DefaultInlineBytes = 4 << 10;
+
     /// <summary>Returns 32 random hexadecimal digits.</summary>
     public Func<string> NewId { get; init; } = static () => RandomNumberGenerator.GetHexString(32, lowercase: true);
 
@@ -39,7 +41,7 @@ public sealed record BucketOptions
     /// <summary>
     /// Objects of up to this size are stored in the index, which saves two writes and the padding of erasure coding.
     /// </summary>
-    public int InlineBytes { get; init; } = 4 << 10;
+    public int InlineBytes { get; init; } = DefaultInlineBytes;
 
     /// <summary>An index entry lists up to this many parts. More are listed in a manifest.</summary>
     public int InlineParts { get; init; } = 32;
@@ -58,5 +60,5 @@ public sealed record BucketOptions
     /// <summary>
     /// The number of 1 MiB buffers that all transfers share. A transfer that gets none continues with 64 KiB.
     /// </summary>
-    public int LargeBuffers { get; init; } = 96;
+    public int LargeBuffers { get; init; } = 64;
 }

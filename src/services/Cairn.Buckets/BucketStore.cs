@@ -79,12 +79,19 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     /// <summary>Opens a bucket for one request.</summary>
     /// <param name="owner">The bucket's owner, if its quota applies.</param>
-    public Bucket Open(BucketRecord record, UserRecord? owner = null)
+    /// <param name="buffers">The client's share of the large buffers, or null for that of this store itself.</param>
+    public Bucket Open(BucketRecord record, UserRecord? owner = null, BufferBudget? buffers = null)
     {
         Lazy<PoolContext> dataPool = new(() => client.OpenPool(record.DataPool).WithNamespace(Name));
-        BlobStore blobs = new(dataPool, new KnownLosses(client), record, _buffers) { OpenedIn = client.Map.Epoch };
+        BlobStore blobs = new(dataPool, new KnownLosses(client), record, buffers ?? _buffers)
+        {
+            OpenedIn = client.Map.Epoch,
+        };
         return new Bucket(this, record, owner, GetMap(record), blobs);
     }
+
+    /// <summary>Creates a share of the large buffers for one client, so that its transfers cannot take all of them.</summary>
+    public BufferBudget CreateBufferShare() => _buffers.CreateShare();
 
     /// <summary>Fetches the current map, because a read can show the effect of a loss before its map has arrived.</summary>
     public Task RefreshMapAsync(CancellationToken token) => client.RefreshAsync(token);

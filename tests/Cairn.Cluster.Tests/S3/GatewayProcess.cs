@@ -12,6 +12,16 @@ internal sealed class GatewayProcess(TestCluster cluster, int port)
 {
     private Process? _process;
 
+    /// <summary>The most bytes of memory that the gateway has had resident.</summary>
+    public long PeakMemory
+    {
+        get
+        {
+            _process!.Refresh();
+            return _process.PeakWorkingSet64;
+        }
+    }
+
     public static async Task<AWSCredentials> CreateUserAsync(TestCluster cluster, string name) =>
         ParseCredentials(await cluster.CairnAsync("s3", "user", "create", name, "--format", "json"));
 

@@ -883,6 +883,8 @@ public sealed class S3Admin
         user.DisplayName = settings.DisplayName ?? user.DisplayName;
         user.Email = settings.Email ?? user.Email;
         user.MaxBuckets = settings.MaxBuckets ?? user.MaxBuckets;
+        user.MaxRequestRate = settings.MaxRequestRate ?? user.MaxRequestRate;
+        user.MaxBandwidth = settings.MaxBandwidth ?? user.MaxBandwidth;
         user.IsSuspended = settings.IsSuspended ?? user.IsSuspended;
         if (settings.MaxConfigBytes is not null)
         {
@@ -900,7 +902,11 @@ public sealed class S3Admin
             user.MaxBuckets,
             FromRecord(user.Quota),
             user.AccessKeys
-        );
+        )
+        {
+            MaxRequestRate = user.MaxRequestRate,
+            MaxBandwidth = user.MaxBandwidth,
+        };
 
     internal static S3Quota FromRecord(QuotaRecord? quota)
     {

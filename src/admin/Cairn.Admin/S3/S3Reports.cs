@@ -17,7 +17,14 @@ public sealed record S3User(
     int MaxBuckets,
     S3Quota Quota,
     IReadOnlyList<string> AccessKeys
-);
+)
+{
+    /// <summary>The limit on requests per second at each gateway, or 0 if the gateway's default applies.</summary>
+    public long MaxRequestRate { get; init; }
+
+    /// <summary>The limit on bytes per second at each gateway, or 0 if the gateway's default applies.</summary>
+    public long MaxBandwidth { get; init; }
+}
 
 /// <summary>The attributes of a user to set. Null leaves one as it is.</summary>
 /// <param name="Email">An address by which ACLs can refer to the user.</param>
@@ -34,6 +41,12 @@ public sealed record S3UserSettings(
     /// user's quota on the size if that is less, but at least 64 KiB.
     /// </summary>
     public long? MaxConfigBytes { get; init; }
+
+    /// <inheritdoc cref="S3User.MaxRequestRate"/>
+    public long? MaxRequestRate { get; init; }
+
+    /// <inheritdoc cref="S3User.MaxBandwidth"/>
+    public long? MaxBandwidth { get; init; }
 }
 
 /// <summary>An access key with its secret.</summary>

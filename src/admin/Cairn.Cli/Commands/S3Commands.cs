@@ -10,7 +10,7 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn s3`.</summary>
 internal static class S3Commands
 {
-    private const string UserHeader = "USER|DISPLAY NAME|EMAIL|STATE|>BUCKETS|ACCESS KEYS";
+    private const string UserHeader = "USER|DISPLAY NAME|EMAIL|STATE|>BUCKETS|RATE LIMITS|ACCESS KEYS";
 
     private static Parameter<string> UserName => Text("user", "Name of the S3 user.");
 
@@ -30,13 +30,25 @@ internal static class S3Commands
                 "Limit on the policies, rules and ACLs of all buckets. Initially 4 MiB, or the quota if that is less.",
                 static text => ParseBytes(text)
             );
-            return Combine([name, email, buckets, configSize], cli => new S3UserSettings(
+            Parameter<long?> requestRate = Count(
+                "--max-request-rate N",
+                "Limit on requests per second at each gateway. Initially 0, which means the gateway's default.",
+                int.MaxValue
+            );
+            Parameter<long?> bandwidth = Value<long?>(
+                "--max-bandwidth BYTES",
+                "Limit on bytes per second at each gateway. Initially 0, which means the gateway's default.",
+                static text => ParseBytes(text)
+            );
+            return Combine([name, email, buckets, configSize, requestRate, bandwidth], cli => new S3UserSettings(
                 name.Get(cli),
                 email.Get(cli),
                 (int?)buckets.Get(cli)
             )
             {
                 MaxConfigBytes = configSize.Get(cli),
+                MaxRequestRate = requestRate.Get(cli),
+                MaxBandwidth = bandwidth.Get(cli),
             });
         }
     }
@@ -358,9 +370,26 @@ internal static class S3Commands
                 user.Email,
                 user.IsSuspended ? "suspended" : "active",
                 $"{user.Buckets}/{user.MaxBuckets}",
+                FormatRateLimits(user),
                 string.Join(' ', user.AccessKeys),
             ]
         );
+
+    private static string FormatRateLimits(S3User user)
+    {
+        List<string> limits = [];
+        if (user.MaxRequestRate > 0)
+        {
+            limits.Add($"{user.MaxRequestRate} requests/s");
+        }
+
+        if (user.MaxBandwidth > 0)
+        {
+            limits.Add($"{FormatBytes(user.MaxBandwidth)}/s");
+        }
+
+        return limits.Count == 0 ? "default" : string.Join(", ", limits);
+    }
 
     public static string FormatQuota(S3Quota quota)
     {

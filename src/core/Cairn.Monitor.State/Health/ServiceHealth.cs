@@ -28,6 +28,7 @@ internal static class ServiceHealth
         CheckCertificates(reporting, input.NowUnixMs, checks);
         CheckGateways(reporting, checks);
         CheckS3GatewayRunning(input, checks);
+        CheckGatewayClients(reporting, checks);
         CheckBackups(reporting, checks);
         CheckBackupServiceRunning(input, checks);
     }
@@ -123,6 +124,23 @@ internal static class ServiceHealth
             "no S3 gateway is running, so no garbage is collected and no lifecycle rule is applied",
             count: 1,
             detail: []
+        );
+    }
+
+    private static void CheckGatewayClients(ServiceReport[] services, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (ServiceReport service in services.Where(static s => s.Instance.Kind == ServiceKind.S3))
+        {
+            foreach (var client in service.Condition.ClientExcesses.GroupBy(static excess => excess.Client))
+            {
+                string limits = string.Join("; ", client.Select(static excess => excess.Resource));
+                detail.Add($"{Describe(service.Instance)}: {client.Key} keeps exceeding the limit on {limits}");
+            }
+        }
+
+        checks.AddIfAny("S3_CLIENT_EXCEEDS_LIMITS", HealthSeverity.HealthWarn, detail, static count =>
+            $"S3 gateways keep slowing down {count} user(s) or address(es)"
         );
     }
 

@@ -128,6 +128,7 @@ public sealed class RemedyCatalog
             "STANDBY_STALE" => ServiceRemedies.ForStaleStandbys(),
             "BACKUP_SERVICE_DOWN" => ServiceRemedies.ForMissingBackupService(),
             "DAEMON_METRICS_UNAVAILABLE" => ForEach(check.Subjects, ServiceRemedies.ForUnavailableMetrics),
+            "S3_CLIENT_EXCEEDS_LIMITS" => ServiceRemedies.ForExcessiveS3Clients(),
             "CLIENT_CONNECTIONS_REJECTED" => ServiceRemedies.ForRejectedClients(),
             "CLIENT_EXCEEDS_LIMITS" => ForEach(check.Subjects, ServiceRemedies.ForExcessiveClient),
 

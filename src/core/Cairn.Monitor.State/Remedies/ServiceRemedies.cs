@@ -112,6 +112,21 @@ internal sealed class ServiceRemedies(HealthInput input)
             .If("its key has been stolen");
     }
 
+    public static IEnumerable<Remedy> ForExcessiveS3Clients() =>
+        [
+            Safe("Reduce the load", Manually("Slow down or stop the program, or give it fewer connections")),
+            Safe(
+                    "Raise the limit",
+                    Manually("Raise the user's rate limit or the gateway's option, or add a gateway"),
+                    Manually("If the address is that of a proxy, pass it to the gateway's --trusted-proxy")
+                )
+                .If("the load is legitimate"),
+            Risky(RemedyRisk.InterruptsIo, "Suspend the user", Run("s3 user suspend", Placeholder("USER")))
+                .If("a user is hostile"),
+            Risky(RemedyRisk.InterruptsIo, "Block the address", Manually("Drop its packets in the firewall"))
+                .If("an address is hostile"),
+        ];
+
     public static IEnumerable<Remedy> ForRejectedClients() =>
         [
             Risky(RemedyRisk.InterruptsIo, "Block the top consumer", Run("auth revoke", Placeholder("client.NAME")))

@@ -59,6 +59,7 @@ public static class ServicePolicy
             ServedCertificatePath = SanitizeName(claimed.ServedCertificatePath),
             ServedCertificateExpiryUnixMs = Math.Clamp(claimed.ServedCertificateExpiryUnixMs, 0, MaxUnixMs),
             MetricsProblem = SanitizeSentence(claimed.MetricsProblem),
+            ClientExcesses = { claimed.ClientExcesses.Take(MaxProblems).Select(SanitizeExcess) },
         };
 
     public static string DescribeLimit(string entity) =>
@@ -82,6 +83,9 @@ public static class ServicePolicy
         instance is { Kind: ServiceKind.S3, DownSinceUnixMs: 0 } && instance.Entity == ClientCaps.S3Gateway;
 
     internal static string SanitizeName(string text) => Sanitize(text, MaxNameLength);
+
+    private static ClientExcess SanitizeExcess(ClientExcess claimed) =>
+        new() { Client = SanitizeName(claimed.Client), Resource = SanitizeName(claimed.Resource) };
 
     /// <summary>The unit of an NBD server is started on demand, so it does not return after a power failure.</summary>
     private static bool StartsAtBoot(ServiceKind kind) =>

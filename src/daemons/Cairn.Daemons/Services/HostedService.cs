@@ -135,6 +135,13 @@ public sealed class HostedService
         }
 
         condition.Problems.AddRange(service.GetProblems());
+
+        // The duration is left out, because every change of the condition causes a report.
+        foreach (ClientExcess excess in service.GetClientExcesses())
+        {
+            condition.ClientExcesses.Add(new ClientExcess { Client = excess.Client, Resource = excess.Resource });
+        }
+
         return condition;
     }
 }

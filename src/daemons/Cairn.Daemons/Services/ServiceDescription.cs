@@ -12,6 +12,9 @@ public sealed record ServiceDescription(ServiceKind Kind)
     /// <summary>Returns one sentence for each thing that needs an administrator. It is called every second.</summary>
     public Func<IEnumerable<string>> GetProblems { get; init; } = static () => [];
 
+    /// <summary>Returns the clients that keep exceeding the service's limits. It is called every second.</summary>
+    public Func<IEnumerable<ClientExcess>> GetClientExcesses { get; init; } = static () => [];
+
     /// <summary>Returns the service's own metrics, to which those of the process are added.</summary>
     public Func<MetricPage> CollectMetrics { get; init; } = static () => new MetricPage();
 

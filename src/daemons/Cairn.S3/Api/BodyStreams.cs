@@ -1,11 +1,12 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Cairn.Buckets.Export;
+using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
 
 /// <summary>The decoded body of a request. It ends only after it has been verified.</summary>
-internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) : ForwardStream
+internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier, RequestMeter meter) : ForwardStream
 {
     public PayloadVerifier Verifier => verifier;
 
@@ -21,9 +22,11 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
         {
             ReadResult read = await source.ReadAsync(cancellationToken);
             ReadOnlySequence<byte> input = read.Buffer;
+            long consumed = input.Length;
             try
             {
                 written = Decode(ref input, buffer.Span);
+                consumed -= input.Length;
             }
             finally
             {
@@ -35,6 +38,8 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
             {
                 verifier.Finish();
             }
+
+            await meter.PaceAsync(WorkPrices.OfReceiving(consumed));
         }
 
         return written;
@@ -64,8 +69,12 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
 }
 
 /// <summary>The data of a stored object, as the source of a copy. It is hashed as it is read.</summary>
-internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, S3Checksum md5, S3Checksum checksum)
-    : ForwardStream
+internal sealed class CopyStream(
+    IAsyncEnumerator<ReadOnlyMemory<byte>> chunks,
+    S3Checksum md5,
+    S3Checksum checksum,
+    RequestMeter meter
+) : ForwardStream
 {
     private ReadOnlyMemory<byte> _chunk;
 
@@ -80,6 +89,7 @@ internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, 
             }
 
             _chunk = chunks.Current;
+            await meter.PaceAsync(WorkPrices.OfCopying(_chunk.Length));
             md5.Append(_chunk.Span);
             checksum.Append(_chunk.Span);
         }

@@ -1,5 +1,6 @@
 using Cairn.Buckets.Index;
 using Cairn.S3.Config;
+using Cairn.S3.Limits;
 using Google.Protobuf;
 
 namespace Cairn.S3.Api;
@@ -112,7 +113,8 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(() =>
             FinishDigests(md5, checksum, encryption, targetKey)
         );
-        CopyStream hashedData = new(chunks, md5, checksum);
+        CopyStream hashedData = new(chunks, md5, checksum, call.Meter);
+        call.Charge(WorkPrices.StoredBlob);
         Payload payload = new(hashedData, length, targetKey);
         Task<T> storing = store(payload, () => digests.Value);
         return await call.Response.KeepAliveAsync(storing);

@@ -28,6 +28,7 @@ internal static class FormApi
 
         // The form contains a policy that restricts its fields. The policy's signature identifies call.User.
         await call.Authenticator.AuthenticateAsync(PostPolicy.GetSignature(fields));
+        await call.AdmitAsync();
         (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 
         ObjectRecord attributes = await AuthorizeAsPutAsync(call, fields);
@@ -41,7 +42,7 @@ internal static class FormApi
         PipeReader reader = PipeReader.Create(file.Section.Body, new StreamPipeReaderOptions(bufferSize: BufferBytes));
         try
         {
-            using VerifiedBody body = new(reader, new PayloadVerifier(call.Request, signer: null));
+            using VerifiedBody body = new(reader, new PayloadVerifier(call.Request, signer: null), call.Meter);
             ObjectRecord created = await ObjectApi.StoreAsync(call, attributes, body, maxLength, minLength);
             await RespondAsync(call, fields, created);
         }

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Unicode;
 using Cairn.Buckets.Index;
 using Cairn.S3.Config;
+using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
 
@@ -132,6 +133,7 @@ internal static class ListingApi
         ListingQuery query = new(kind, max, prefix, delimiter, afterKey, afterId);
 
         BucketListing page = await ListingReader.ReadAsync(call, query);
+        call.Charge(page.Items.Count * WorkPrices.ListedEntry);
 
         IEnumerable<string> users = GetUsers(call.Config, page).Where(static user => user != "");
         Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, users);

@@ -1,3 +1,5 @@
+using Cairn.S3.Limits;
+
 namespace Cairn.S3.Api;
 
 /// <summary>
@@ -28,10 +30,13 @@ internal static class ListingReader
         // The second attempt has no time limit, because the shard may only be slow.
         await call.Bucket.WaitForShardAsync(shardKey, call.Token);
         await call.ReserveMemoryAsync();
-        return await call.Bucket.ListAsync(query, call.Token);
+        return await call.Bucket.ListAsync(query with { OnShardRead = ChargeForRead }, call.Token);
+
+        void ChargeForRead(string key) => call.Charge(WorkPrices.ShardRead);
 
         void RestartTimer(string key)
         {
+            ChargeForRead(key);
             shardKey = key;
             overdue.CancelAfter(MaxShardDelay);
         }

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Cairn.Common;
+using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
 
@@ -44,6 +45,7 @@ internal static class MultipartApi
         using VerifiedBody body = call.Body.Open(template.Checksum?.Algorithm);
         long maxLength = await ObjectApi.GetMaxLengthAsync(call, body);
         Payload payload = new(body, maxLength, target.CipherKey);
+        call.Charge(WorkPrices.StoredBlob);
 
         // The connection of a client that waits for "100 Continue" is reused only if it was asked for its body.
         call.Body.MarkRead();
@@ -114,6 +116,7 @@ internal static class MultipartApi
             call.Token
         );
         PartRecord[] page = [.. parts.Take(max)];
+        call.Charge(parts.Count * WorkPrices.ListedEntry);
 
         // A request for zero parts is never reported as truncated.
         bool isTruncated = parts.Count > max && max > 0;
@@ -330,6 +333,7 @@ internal static class MultipartApi
         string etag
     )
     {
+        call.Charge(stored.Count * WorkPrices.ListedEntry);
         List<PartRecord> parts = SelectParts(stored, listed);
         List<Blob> blobs = parts.ConvertAll(static part => part.Blob);
         CheckSizes(call.Request, blobs);

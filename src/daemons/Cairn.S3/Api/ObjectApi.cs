@@ -1,6 +1,7 @@
 using Cairn.Buckets.Index;
 using Cairn.Common;
 using Cairn.S3.Config;
+using Cairn.S3.Limits;
 using Microsoft.AspNetCore.Http;
 
 namespace Cairn.S3.Api;
@@ -69,6 +70,10 @@ internal static class ObjectApi
     {
         Preconditions conditions = Preconditions.Parse(call.Request);
         byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
+        if (maxLength > BucketOptions.DefaultInlineBytes)
+        {
+            call.Charge(WorkPrices.StoredBlob);
+        }
 
         // The connection of a client that waits for "100 Continue" is reused only if it was asked for its body. The
         // bucket calls CompleteAttributes once it has read the body, because the digests are known only then.
@@ -230,6 +235,7 @@ internal static class ObjectApi
         for (int offset = 0; offset < chunk.Length; offset += WriteSliceBytes)
         {
             int length = Math.Min(WriteSliceBytes, chunk.Length - offset);
+            await call.Meter.PaceAsync(WorkPrices.OfSending(length));
             await call.Http.Response.BodyWriter.WriteAsync(chunk.Slice(offset, length), call.Token);
         }
 
@@ -249,6 +255,8 @@ internal static class ObjectApi
     {
         foreach (Deletion deletion in deletions)
         {
+            // This also ends the request if its client has disconnected, which a refused deletion would not notice.
+            await call.Meter.PaceAsync(new Work(WorkPrices.DeletedKey));
             try
             {
                 string key = S3Request.CheckKey(deletion.Key);

@@ -1,6 +1,7 @@
 using Cairn.Buckets.Catalog;
 using Cairn.S3.Config;
 using Cairn.S3.Hosting;
+using Cairn.S3.Limits;
 using Microsoft.AspNetCore.Http;
 
 namespace Cairn.S3.Api;
@@ -19,6 +20,7 @@ internal sealed class S3Call : IDisposable
         Request = request;
         Gateway = gateway;
         View = view;
+        Meter = RequestMeter.Of(http);
         Authenticator = new S3Authenticator(this);
         PolicyContext = new PolicyContext(this);
         Body = new S3RequestBody(this);
@@ -31,7 +33,9 @@ internal sealed class S3Call : IDisposable
 
     public S3Gateway Gateway { get; }
 
-    public S3CatalogView View { get; }
+    public S3CatalogView View { get; private set; }
+
+    public RequestMeter Meter { get; }
 
     public S3Authenticator Authenticator { get; }
 
@@ -68,6 +72,27 @@ internal sealed class S3Call : IDisposable
     /// <summary>The version whose data is being read.</summary>
     public SourceVersion? Source { get; set; }
 
+    /// <summary>Waits until the limits of the request's party let it start. That party is known after authentication.</summary>
+    /// <exception cref="S3Exception">SlowDown.</exception>
+    public async ValueTask AdmitAsync()
+    {
+        (PartyId party, UserRecord? limits) = await GetPartyAsync();
+        bool hasWaited = await Meter.AdmitAsync(party, limits, WorkPrices.OfRequest(Request));
+        if (hasWaited)
+        {
+            // A bucket trusts its configuration for a short time after it has been opened, so the view must be recent.
+            View = await Gateway.Store.Catalog.GetViewAsync().WaitAsync(Token);
+            if (Authenticator.Credential is ICredential credential)
+            {
+                await credential.RequireValidAsync(View, Token);
+            }
+        }
+    }
+
+    /// <summary>Charges the request's party for work, without waiting. Thread-safe.</summary>
+    /// <param name="cost">A price from <see cref="WorkPrices"/>.</param>
+    public void Charge(long cost) => Meter.Charge(new Work(cost));
+
     /// <summary>Opens the bucket that the request is addressed to.</summary>
     public async Task OpenAsync()
     {
@@ -93,7 +118,7 @@ internal sealed class S3Call : IDisposable
         UserRecord? owner = await View.FindUserAsync(record.Owner, Token);
         S3Authorizer.CheckBucketOwner(record, owner, expectedOwner: Request[ownerHeader]);
 
-        Bucket bucket = Gateway.Store.Open(record, owner);
+        Bucket bucket = Gateway.Store.Open(record, owner, Meter.Buffers);
         bucket.Credential = Authenticator.Credential;
         BucketConfig config = BucketConfig.Of(record);
         if (config.Problems.Count > 0)
@@ -137,20 +162,36 @@ internal sealed class S3Call : IDisposable
     }
 
     /// <summary>Waits until this request may use megabytes of memory. It keeps that right until it ends.</summary>
-    public async Task ReserveMemoryAsync()
+    /// <param name="documentBytes">The greatest length of the request's document, or 0 for a listing.</param>
+    public async Task ReserveMemoryAsync(long documentBytes = 0)
     {
         if (_reservation is not null)
         {
             return;
         }
 
-        _reservation = await Gateway.LargeRequests.AdmitAsync(User ?? "", Token);
+        _reservation = await Gateway.LargeRequests.AdmitAsync(User ?? "", documentBytes, Token);
+
+        // The party's earlier large requests may have been charged only after this one was admitted.
+        await Meter.WaitForTurnAsync();
 
         // A client can prolong the wait with other requests, until after its key has been removed.
         await S3Authorizer.RevalidateAsync(this, bodyBytes: 0);
     }
 
     public void Dispose() => _reservation?.Dispose();
+
+    /// <summary>Returns whom the request is charged to, and the record that has the limits of that party, if any.</summary>
+    private async ValueTask<(PartyId Party, UserRecord? Limits)> GetPartyAsync()
+    {
+        if (User is null)
+        {
+            return (Meter.Address, null);
+        }
+
+        UserRecord? record = await View.FindUserAsync(User, Token);
+        return (new PartyId($"user {User}", IsUser: true), record);
+    }
 
     public readonly record struct SourceVersion(Bucket Bucket, string Key, string Id);
 }

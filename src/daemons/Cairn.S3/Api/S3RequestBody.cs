@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
 
@@ -25,7 +26,7 @@ internal sealed class S3RequestBody(S3Call call)
     {
         PipeReader source = call.Http.Request.BodyReader;
         PayloadVerifier verifier = new(call.Request, call.Authenticator.Signer, algorithm, hasChecksum);
-        return new VerifiedBody(source, verifier);
+        return new VerifiedBody(source, verifier, call.Meter);
     }
 
     /// <summary>Records that the client has been asked to send the body.</summary>
@@ -64,6 +65,8 @@ internal sealed class S3RequestBody(S3Call call)
             throw new S3Exception(RequestTimeout, "The document was not received in time.");
         }
 
+        await call.Meter.PaceAsync(new Work(WorkPrices.OfText(document.Length)));
+
         // The caller's rights may have been revoked while the body was being received.
         await S3Authorizer.RevalidateAsync(call, document.Length);
         return document.ToArray();
@@ -84,7 +87,7 @@ internal sealed class S3RequestBody(S3Call call)
         // A long document needs a memory reservation. Only the first call waits for one.
         if (BytesReceived > SmallDocumentBytes)
         {
-            await call.ReserveMemoryAsync();
+            await call.ReserveMemoryAsync(Math.Min(call.Http.Request.ContentLength ?? maxBytes, maxBytes));
         }
     }
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Cairn.Buckets.Index;
+using Cairn.S3.Limits;
 using Microsoft.AspNetCore.Http;
 
 namespace Cairn.S3.Api;
@@ -41,6 +42,7 @@ internal sealed class S3Response(S3Call call)
     /// <param name="prolog">What precedes the document, unless the response has been started.</param>
     public async Task WriteAsync(byte[] document, string contentType, string prolog = "")
     {
+        call.Meter.Charge(new Work(WorkPrices.OfText(document.Length), document.Length));
         BytesSent = await WriteAsync(call.Http.Response, document, contentType, prolog);
     }
 

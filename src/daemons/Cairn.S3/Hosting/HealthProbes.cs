@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using Cairn.Client;
+using Cairn.S3.Limits;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -74,6 +75,13 @@ internal sealed class HealthProbes(
 
     private async Task AnswerAsync(HttpContext http, Probe probe)
     {
+        // A probe needs no place and is never refused, but a flood of them is slowed down like any other.
+        if (http.Features.Get<RequestMeter>() is RequestMeter meter)
+        {
+            meter.Charge(new Work(WorkPrices.Request));
+            await meter.WaitForTurnAsync();
+        }
+
         bool isHealthy = probe == Probe.Liveness || await IsReadyAsync();
         http.Response.StatusCode = isHealthy ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable;
         http.Response.Headers.CacheControl = "no-store";

@@ -14,6 +14,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Stats;
 using Cairn.Metrics;
 using Cairn.S3.Events;
+using Cairn.S3.Limits;
 using Cairn.S3.Maintenance;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
@@ -76,7 +77,7 @@ internal static class S3CommandLine
     private static readonly Option<bool> Quiet = new("--no-access-log") { Description = "Do not log each request." };
     private static readonly Option<int> Connections = new("--max-connections")
     {
-        Description = "Limit on connections. Each can take 400 KiB.",
+        Description = "Limit on the connections of all clients.",
         DefaultValueFactory = static _ => 2048,
     };
     private static readonly Option<TimeSpan> GarbageDelay = CreateDuration(
@@ -118,6 +119,11 @@ internal static class S3CommandLine
             EventBacklog,
             Day,
         };
+        foreach (Option limit in LimitSettings.Options)
+        {
+            root.Add(limit);
+        }
+
         root.Validators.Add(static result =>
         {
             bool hasHttps = result.GetResult(Https) is not null;
@@ -195,12 +201,16 @@ internal static class S3CommandLine
             HasLegacyDefaults = parsed.GetValue(LegacyDefaults),
         };
 
-        await using WebApplication server = CreateServer(parsed, serverSettings, time);
+        using SocketBufferPool sockets = new();
+        await using WebApplication server = CreateServer(parsed, serverSettings, sockets, time);
+        AddressLimiter connections = server.Services.GetRequiredService<AddressLimiter>();
+        using RequestLimiter limiter = new(LimitSettings.From(parsed), connections, sockets, store, time);
+        server.Use(limiter.ServeAsync);
         HealthProbes probes = new(store.Catalog.GetViewAsync, domains, time, stopping);
         server.Use(probes.Intercept);
         await StartServerAsync(server, gateway, logger, stopping);
         host.NotifyReady();
-        service.Register(Describe(server, problems, metrics, eventSurvey));
+        service.Register(Describe(server, problems, metrics, eventSurvey, limiter));
 
         MonitorOperationChannel operations = MonitorOperationChannel.For(client);
         using S3MaintenanceLoop maintenance = new(maintenanceSettings, operations, backlog);
@@ -347,16 +357,23 @@ internal static class S3CommandLine
             Certificate = certificate,
             Protocols = HttpProtocols.Http1,
             MaxConnections = Math.Max(1, parsed.GetValue(Connections)),
+            MaxConnectionsPerAddress = LimitSettings.From(parsed).MaxConnectionsPerAddress,
+            TrustedProxies = parsed.GetValue(Proxies) ?? [],
             MaxReadBufferBytes = MaxReadBufferBytes,
             StopTimeout = TimeSpan.FromSeconds(8),
         };
     }
 
     /// <summary>Builds the web server, with the trusted proxies from the command line.</summary>
-    private static WebApplication CreateServer(ParseResult parsed, HttpServerSettings settings, TimeProvider time)
+    private static WebApplication CreateServer(
+        ParseResult parsed,
+        HttpServerSettings settings,
+        SocketBufferPool sockets,
+        TimeProvider time
+    )
     {
         WebApplicationBuilder builder = ServerBuilder.CreateHttp(settings, time);
-        builder.Services.AddSingleton<IMemoryPoolFactory<byte>>(new SocketBufferPool());
+        builder.Services.AddSingleton<IMemoryPoolFactory<byte>>(sockets);
         builder.WebHost.ConfigureKestrel(ConfigureHttp);
 
         WebApplication server = builder.Build();
@@ -404,7 +421,8 @@ internal static class S3CommandLine
         WebApplication server,
         ProblemReporter problems,
         S3Metrics metrics,
-        EventSurvey events
+        EventSurvey events,
+        RequestLimiter limiter
     )
     {
         string hostName = Dns.GetHostName();
@@ -412,17 +430,19 @@ internal static class S3CommandLine
         {
             Addresses = [.. server.Urls],
             GetProblems = () => events.ListProblems().Concat(problems.ListProblems()),
-            CollectMetrics = () => CollectMetrics(metrics, events, hostName),
+            GetClientExcesses = () => limiter.Excesses,
+            CollectMetrics = () => CollectMetrics(metrics, events, limiter, hostName),
             MetricsName = $"rgw.{hostName}",
         };
     }
 
-    private static MetricPage CollectMetrics(S3Metrics metrics, EventSurvey events, string host)
+    private static MetricPage CollectMetrics(S3Metrics metrics, EventSurvey events, RequestLimiter limiter, string host)
     {
         MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
         page.AddGauge("ceph_rgw_metadata", "Identifies the gateway.").Add(1, ("hostname", host));
         metrics.AddTo(page);
         events.AddTo(page);
+        limiter.AddTo(page);
         return page;
     }
 

@@ -6,6 +6,7 @@ using Cairn.Control;
 using Cairn.Hosting.Listening;
 using Cairn.S3.Api;
 using Cairn.S3.Config;
+using Cairn.S3.Limits;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -87,6 +88,7 @@ internal sealed class S3Gateway(
             S3CatalogView view = await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted);
             call = new S3Call(http, request, this, view);
             await call.Authenticator.AuthenticateAsync(signature);
+            await call.AdmitAsync();
 
             // A presigned URL has its x-amz-* headers in the query.
             request.HoistQuery();
@@ -98,6 +100,7 @@ internal sealed class S3Gateway(
         {
             failure = Translate(e);
             ReportFailure(e, failure, requestId);
+            failure = await RequestMeter.Of(http).ChargeFailureAsync(failure);
 
             // A slow operation sends white space to keep the connection alive, and an error document can still follow
             // that.
@@ -155,7 +158,8 @@ internal sealed class S3Gateway(
         // A client that was never asked to continue may or may not send its body, so the connection cannot be used
         // again.
         bool mayStillSendBody = http.Request.Headers.Expect.Count > 0 && call?.Body.IsRead != true;
-        http.Response.Headers.Connection = mayStillSendBody ? "close" : default;
+        bool mustClose = mayStillSendBody || RequestMeter.Of(http).HasLargeHead;
+        http.Response.Headers.Connection = mustClose ? "close" : default;
         return Task.CompletedTask;
     }
 
@@ -300,6 +304,12 @@ internal sealed class S3Gateway(
         string user = call?.User ?? "-";
         int status = failure?.HttpStatus ?? http.Response.StatusCode;
         string error = failure?.Error.ToString() ?? "-";
+        if (failure?.Error == IncompleteBody && http.RequestAborted.IsCancellationRequested)
+        {
+            status = StatusCodes.Status499ClientClosedRequest;
+            error = "ClientDisconnected";
+        }
+
         logger.Access(
             GetClientAddress(http),
             user,

@@ -226,6 +226,8 @@ internal static class WebCommandLine
             kestrel.RequestHeaderEncodingSelector = static name =>
                 name.Equals(HeaderNames.Cookie, StringComparison.OrdinalIgnoreCase) ? Encoding.Latin1 : null;
         });
-        return builder.Build();
+        WebApplication server = builder.Build();
+        server.Use(AddressLimiter.ServeRequestAsync);
+        return server;
     }
 }

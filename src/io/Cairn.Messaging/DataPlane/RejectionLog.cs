@@ -76,7 +76,10 @@ public sealed class RejectionLog(TimeProvider time)
     /// happens in five different seconds, without a pause of eight. Do not record the waits of an ordinary busy client.
     /// </summary>
     /// <param name="resource">A constant that completes "the limit on ...", such as "gRPC calls".</param>
-    public void RecordExcess(EntityName client, string resource)
+    public void RecordExcess(EntityName client, string resource) => RecordExcess(client.ToString(), resource);
+
+    /// <summary>Records the excess of a client that has no key of the cluster, such as a user of a gateway.</summary>
+    public void RecordExcess(string client, string resource)
     {
         ExcessKey key = new(client, resource);
         lock (_gate)
@@ -102,7 +105,7 @@ public sealed class RejectionLog(TimeProvider time)
     private static ClientExcess ToWire(ExcessKey key, Streak streak) =>
         new()
         {
-            Client = key.Client.ToString(),
+            Client = key.Client,
             Resource = key.Resource,
             Seconds = streak.Seconds,
         };
@@ -110,7 +113,7 @@ public sealed class RejectionLog(TimeProvider time)
     private uint GetSecondsIfRecent(Streak streak) =>
         time.GetElapsedTime(streak.Timestamp) < Retention ? streak.Seconds : 0;
 
-    private readonly record struct ExcessKey(EntityName Client, string Resource);
+    private readonly record struct ExcessKey(string Client, string Resource);
 
     /// <param name="Seconds">The number of seconds in which the limit was exceeded.</param>
     /// <param name="Timestamp">When the latest of those seconds began.</param>

@@ -322,6 +322,7 @@ public sealed class UserDirectory(BucketStore store)
         QuotaRecord? quota = user.Quota;
         bool hasNegativeQuota = quota is not null && (quota.MaxBytes < 0 || quota.MaxObjects < 0);
         Require(user.MaxBuckets >= 0 && user.MaxConfigBytes >= 0 && !hasNegativeQuota, "A limit cannot be negative.");
+        Require(user.MaxRequestRate >= 0 && user.MaxBandwidth >= 0, "A rate limit cannot be negative.");
     }
 
     /// <summary>Validates and stores a user, and updates the entry that maps the email address to the user.</summary>

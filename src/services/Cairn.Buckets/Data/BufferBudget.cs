@@ -5,23 +5,36 @@ using Cairn.Common;
 namespace Cairn.Buckets.Data;
 
 /// <summary>
-/// The large buffers that all transfers share. No transfer waits for one: a transfer that gets none uses a single small
-/// buffer, so slow clients can slow others down but never block them.
+/// One client's share of the large buffers that all transfers use. No transfer waits for one: a transfer that gets none
+/// uses a single small buffer, so slow clients can slow others down but never block them. A share shrinks with the free
+/// buffers, so some always remain for the next client.
 /// </summary>
 /// <remarks>The framework's concurrency limiter would take a lock and allocate a lease for every buffer.</remarks>
-internal sealed class BufferBudget(int buffers)
+public sealed class BufferBudget
 {
-    public const int SmallBytes = SegmentCipher.StoredBytes;
-    public const int LargeBytes = 1 << 20;
+    internal const int SmallBytes = SegmentCipher.StoredBytes;
+    internal const int LargeBytes = 1 << 20;
 
-    private readonly ConcurrentStack<byte[]> _free = new();
-    private readonly long _capacityBytes = (long)buffers * LargeBytes;
-    private long _availableBytes = (long)buffers * LargeBytes;
+    /// <summary>A share gets another buffer while it has fewer than this many times the free ones.</summary>
+    private const int HeldPerFree = 3;
+
+    private readonly Supply _supply;
+    private long _heldBytes;
+
+    internal BufferBudget(int buffers)
+        : this(new Supply(buffers)) { }
+
+    private BufferBudget(Supply supply) => _supply = supply;
+
+    /// <summary>Creates another share of the same buffers.</summary>
+    internal BufferBudget CreateShare() => new(_supply);
 
     /// <summary>Reserves the memory of a large buffer, for a read that allocates its own buffer.</summary>
-    public bool TryReserve()
+    internal bool TryReserve()
     {
-        if (Interlocked.Add(ref _availableBytes, -LargeBytes) >= 0)
+        long heldBefore = Interlocked.Add(ref _heldBytes, LargeBytes) - LargeBytes;
+        long freeBefore = _supply.AddAvailable(-LargeBytes) + LargeBytes;
+        if (freeBefore >= LargeBytes && heldBefore < HeldPerFree * freeBefore)
         {
             return true;
         }
@@ -31,17 +44,17 @@ internal sealed class BufferBudget(int buffers)
     }
 
     /// <summary>Undoes <see cref="TryReserve"/>.</summary>
-    public void Release() => Release(LargeBytes);
+    internal void Release() => Release(LargeBytes);
 
     /// <summary>Returns a large buffer, or null if the budget is exhausted.</summary>
-    public byte[]? TryRent()
+    internal byte[]? TryRent()
     {
         if (!TryReserve())
         {
             return null;
         }
 
-        if (_free.TryPop(out byte[]? buffer))
+        if (_supply.Unused.TryPop(out byte[]? buffer))
         {
             return buffer;
         }
@@ -49,7 +62,7 @@ internal sealed class BufferBudget(int buffers)
         return GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true);
     }
 
-    public void Return(byte[] buffer)
+    internal void Return(byte[] buffer)
     {
         Invariant.Require(
             buffer.Length == LargeBytes,
@@ -57,7 +70,7 @@ internal sealed class BufferBudget(int buffers)
         );
 
         BufferRelease.OnReleased(buffer);
-        _free.Push(buffer);
+        _supply.Unused.Push(buffer);
         Release();
     }
 
@@ -65,14 +78,15 @@ internal sealed class BufferBudget(int buffers)
     /// Returns the one buffer for frames that a compressed transfer needs. That never fails, but it leaves less of the
     /// budget for large buffers.
     /// </summary>
-    public byte[] RentFrame(int minBytes)
+    internal byte[] RentFrame(int minBytes)
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(minBytes);
-        Interlocked.Add(ref _availableBytes, -buffer.Length);
+        Interlocked.Add(ref _heldBytes, buffer.Length);
+        _supply.AddAvailable(-buffer.Length);
         return buffer;
     }
 
-    public void ReturnFrame(byte[] buffer)
+    internal void ReturnFrame(byte[] buffer)
     {
         // The plain data of an encrypted blob must not stay in a pooled buffer.
         buffer.AsSpan().Clear();
@@ -82,7 +96,19 @@ internal sealed class BufferBudget(int buffers)
 
     private void Release(int bytes)
     {
-        long availableBytes = Interlocked.Add(ref _availableBytes, bytes);
-        Invariant.Require(availableBytes <= _capacityBytes, "a buffer was released twice");
+        long heldBytes = Interlocked.Add(ref _heldBytes, -bytes);
+        Invariant.Require(heldBytes >= 0, "a buffer was released twice");
+        _supply.AddAvailable(bytes);
+    }
+
+    /// <summary>The buffers of all shares.</summary>
+    private sealed class Supply(int buffers)
+    {
+        private long _availableBytes = (long)buffers * LargeBytes;
+
+        public ConcurrentStack<byte[]> Unused { get; } = new();
+
+        /// <returns>The new number of bytes that are not reserved.</returns>
+        public long AddAvailable(long bytes) => Interlocked.Add(ref _availableBytes, bytes);
     }
 }

@@ -1,15 +1,18 @@
 using System.Threading.RateLimiting;
 
-namespace Cairn.S3.Hosting;
+namespace Cairn.S3.Limits;
 
 /// <summary>
-/// Admits the listings and large documents, each of which can take 10 MB. No user can take all places.
+/// Admits the listings and large documents to places of about 10 MB each. No user can take all places.
 /// </summary>
 internal sealed class LargeRequestLimiter : IDisposable
 {
     private const int MaxPerUser = 8;
     private const int MaxTotal = 24;
-    private const int MaxWaiting = 512;
+    private const int MaxWaiting = 4096;
+
+    /// <summary>A document takes many times its size, as a buffer, as a tree and in the response.</summary>
+    private const int DocumentBytesPerPlace = 512 << 10;
 
     private readonly PartitionedRateLimiter<string> _perUser = Create(static user => user, MaxPerUser);
     private readonly PartitionedRateLimiter<string> _total = Create(static _ => "", MaxTotal);
@@ -19,9 +22,17 @@ internal sealed class LargeRequestLimiter : IDisposable
 
     /// <summary>Waits for a place, which the request keeps until it disposes of the result.</summary>
     /// <param name="user">Empty for all anonymous requests.</param>
-    public async Task<IDisposable> AdmitAsync(string user, CancellationToken token)
+    /// <param name="documentBytes">The greatest length of the request's document, or 0 for a listing.</param>
+    public async Task<IDisposable> AdmitAsync(string user, long documentBytes, CancellationToken token)
     {
-        RateLimitLease lease = await _both.AcquireAsync(user, permitCount: 1, token);
+        long places = 1 + (documentBytes / DocumentBytesPerPlace);
+        if (user == "")
+        {
+            // Anonymous clients get half as much as a user.
+            places *= 2;
+        }
+
+        RateLimitLease lease = await _both.AcquireAsync(user, (int)Math.Min(places, MaxPerUser), token);
         Require(lease.IsAcquired, SlowDown, "Too many listings and large documents are in progress.");
         return lease;
     }

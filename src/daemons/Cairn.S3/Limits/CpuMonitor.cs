@@ -1,0 +1,58 @@
+using System.Globalization;
+
+namespace Cairn.S3.Limits;
+
+/// <summary>
+/// Measures whether requests compete for CPU time. That is so if the host has almost no idle time, which includes the work
+/// of its OSDs, or if this process uses almost all cores that its container allows.
+/// </summary>
+internal sealed class CpuMonitor(TimeProvider time)
+{
+    private const double SaturatedShare = 0.85;
+
+    /// <summary>The times in /proc/stat that are not included in others: user to steal. See proc_stat(5).</summary>
+    private const int TimeFields = 8;
+
+    private const int IdleField = 3;
+    private const int IoWaitField = 4;
+
+    private Sample _previous = TakeSample(time);
+
+    /// <summary>Returns whether the CPUs have been saturated since the previous call.</summary>
+    public bool MeasureSaturation()
+    {
+        Sample previous = _previous;
+        Sample current = TakeSample(time);
+        _previous = current;
+
+        TimeSpan available = time.GetElapsedTime(previous.Timestamp, current.Timestamp) * Environment.ProcessorCount;
+        bool isProcessSaturated = current.ProcessTime - previous.ProcessTime > available * SaturatedShare;
+
+        long hostTicks = current.HostTicks - previous.HostTicks;
+        long busyTicks = hostTicks - (current.HostIdleTicks - previous.HostIdleTicks);
+        return isProcessSaturated || busyTicks > hostTicks * SaturatedShare;
+    }
+
+    private static Sample TakeSample(TimeProvider time)
+    {
+        long[] ticks = ReadHostTicks();
+        long idleTicks = ticks[IdleField] + ticks[IoWaitField];
+        return new Sample(time.GetTimestamp(), Environment.CpuUsage.TotalTime, ticks.Sum(), idleTicks);
+    }
+
+    /// <returns>Zeros if a sandbox hides the host's statistics, so that only the process is measured.</returns>
+    private static long[] ReadHostTicks()
+    {
+        try
+        {
+            string[] fields = File.ReadLines("/proc/stat").First().Split(' ', StringSplitOptions.RemoveEmptyEntries);
+            return [.. fields.Skip(1).Take(TimeFields).Select(static f => long.Parse(f, CultureInfo.InvariantCulture))];
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return new long[TimeFields];
+        }
+    }
+
+    private readonly record struct Sample(long Timestamp, TimeSpan ProcessTime, long HostTicks, long HostIdleTicks);
+}
