@@ -332,7 +332,7 @@ public sealed class S3BucketAdmin
         $"{locks.Governance} in governance mode, {locks.Compliance} in compliance mode "
         + $"and {locks.LegalHolds} with a legal hold";
 
-    /// <param name="command">The last word of the equivalent command.</param>
+    /// <param name="command">The name of the equivalent subcommand.</param>
     private Task<S3DeletionResult> DeleteAsync(
         string command,
         ResourceReference bucket,
