@@ -40,6 +40,15 @@ public enum S3Error
     UnresolvableGrantByEmailAddress,
     XAmzContentSHA256Mismatch,
 
+    // These concern temporary credentials, and the query protocol of IAM and STS.
+    ExpiredToken = 400_80,
+    ExpiredTokenException,
+    IDPCommunicationError,
+    InvalidAction,
+    InvalidIdentityToken,
+    InvalidToken,
+    PackedPolicyTooLarge,
+
     AccessDenied = 403_00,
     AccessForbidden,
     InvalidAccessKeyId,

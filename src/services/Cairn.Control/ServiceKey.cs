@@ -51,10 +51,15 @@ public sealed class ServiceKey
         return isComplete ? BinaryPrimitives.ReadUInt64BigEndian(sealedSecret) : null;
     }
 
-    /// <param name="sealedSecret">A secret for which <see cref="ReadId"/> has returned this key's ID.</param>
-    /// <returns>Null if the secret has been altered, or belongs to another context.</returns>
-    internal byte[]? TryUnseal(ReadOnlySpan<byte> sealedSecret, string context)
+    /// <summary>Decrypts a secret that this key has sealed. It never contacts the monitors.</summary>
+    /// <returns>Null if the secret has been altered, or belongs to another context or key.</returns>
+    public byte[]? TryUnseal(ReadOnlySpan<byte> sealedSecret, string context)
     {
+        if (ReadId(sealedSecret) != Id)
+        {
+            return null;
+        }
+
         ReadOnlySpan<byte> nonce = sealedSecret.Slice(IdBytes, NonceBytes);
         ReadOnlySpan<byte> ciphertext = sealedSecret[HeaderBytes..^TagBytes];
         ReadOnlySpan<byte> tag = sealedSecret[^TagBytes..];

@@ -4,6 +4,7 @@ using Cairn.Fuzz.Inputs;
 using Cairn.S3.Api;
 using Cairn.S3.Config;
 using Cairn.S3.Protocol;
+using Cairn.S3.Sessions;
 
 namespace Cairn.Fuzz.Targets;
 
@@ -79,6 +80,18 @@ internal sealed class S3RequestTarget : FuzzTarget
             {"x-amz-algorithm":"AWS4-HMAC-SHA256"},["starts-with","$x-amz-credential",""],["eq","$x-amz-date","20130524T000000Z"]]}
             """
         );
+        yield return CreateSeed(
+            $"""
+            POST /?Action=CreateRole
+            x-amz-date:{Time}
+            authorization:AWS4-HMAC-SHA256 Credential=KEY/20130524//iam/aws4_request,SignedHeaders=x-amz-date,Signature=0
+            """,
+            body: "Tags.member.1.Key=a&Tags.member.1.Value=&TagKeys.member.1=%41&MaxItems=9"
+        );
+        yield return CreateSeed(
+            "POST /",
+            "Action=A&WebIdentityToken=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJhIiwiYiI6eyJjIjpbMV19fQ.AA"
+        );
     }
 
     protected override bool Parse(InputReader input)
@@ -90,6 +103,10 @@ internal sealed class S3RequestTarget : FuzzTarget
         }
 
         byte[] body = input.ReadRest();
+        if (QueryRequest.Matches(request))
+        {
+            return IsAccepted(() => CheckQuery(request, body));
+        }
         bool[] results =
         [
             IsAccepted(() => RequireUnsigned(RequestSignature.Parse(request, NowMs))),
@@ -180,6 +197,28 @@ internal sealed class S3RequestTarget : FuzzTarget
         Dictionary<string, string> fields = new(request.Headers) { ["policy"] = Convert.ToBase64String(policy) };
         RequireUnsigned(PostPolicy.GetSignature(fields));
         PostPolicy.Check(fields, NowMs);
+    }
+
+    /// <summary>
+    /// Parses a request for IAM or STS, which is either signed or has the token of an identity provider.
+    /// </summary>
+    private static void CheckQuery(S3Request request, byte[] body)
+    {
+        QueryRequest query = new(request, body);
+        query.AllowOnly(["Tags", "TagKeys", "MaxItems", "WebIdentityToken"]);
+        query.GetTags();
+        query.GetList("TagKeys");
+        query.FindNumber("MaxItems", min: 1, max: 1000);
+
+        string? token = query.Find("WebIdentityToken");
+        if (token is null)
+        {
+            RequireUnsigned(query.ParseSignature("iam", NowMs));
+        }
+        else
+        {
+            WebIdentityToken.Parse(token);
+        }
     }
 
     private static void CheckRange(string? header)

@@ -27,7 +27,9 @@ internal static class FormApi
         ResolveTarget(call.Request, fields, file);
 
         // The form contains a policy that restricts its fields. The policy's signature identifies call.User.
-        await call.Authenticator.AuthenticateAsync(PostPolicy.GetSignature(fields));
+        RequestSignature? signature = PostPolicy.GetSignature(fields);
+        signature?.SessionToken = fields.GetValueOrDefault(RequestSignature.SessionTokenHeader);
+        await call.Authenticator.AuthenticateAsync(signature);
         await call.AdmitAsync();
         (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 

@@ -1,6 +1,7 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Common;
 using Cairn.Control;
+using Cairn.S3.Sessions;
 
 namespace Cairn.S3.Api;
 
@@ -30,6 +31,30 @@ internal sealed class S3Authenticator(S3Call call)
             return;
         }
 
+        // A temporary access key is not in the catalog, so it is unknown without its token.
+        string? token = signature.SessionToken;
+        Credential = string.IsNullOrEmpty(token)
+            ? await VerifyAccessKeyAsync(signature)
+            : await VerifySessionAsync(signature, token);
+
+        // A POST form is authenticated after its bucket has been opened.
+        call.Bucket?.Credential = Credential;
+    }
+
+    private async ValueTask<ICredential> VerifySessionAsync(RequestSignature signature, string token)
+    {
+        Session session = call.Gateway.Sessions.Open(signature.AccessKey, token);
+        Signer = signature.Verify(session.Record.Secret);
+        VerifiedSignature = signature;
+        Require(call.NowMs < session.Record.ExpiresMs, ExpiredToken, "The session token has expired.");
+
+        S3Catalog catalog = call.Gateway.Store.Catalog;
+        Caller caller = await session.GetCallerAsync(catalog, call.View, call.Token);
+        return new SessionCredential(session, caller, catalog);
+    }
+
+    private async ValueTask<ICredential> VerifyAccessKeyAsync(RequestSignature signature)
+    {
         AccessKeyRecord? key = await call.View.FindKeyAsync(signature.AccessKey, call.Token);
         Require(key is not null, InvalidAccessKeyId, "The access key does not exist.");
         Require(!call.Gateway.Store.Catalog.IsRevoked(key), InvalidAccessKeyId, "The access key does not exist.");
@@ -47,10 +72,7 @@ internal sealed class S3Authenticator(S3Call call)
         Require(!hasExpired, InvalidAccessKeyId, "The access key has expired.");
 
         Caller caller = await Callers.ForKeyAsync(call.View, user, key, call.Token);
-        Credential = new AccessKeyCredential(signature.AccessKey, key, caller);
-
-        // A POST form is authenticated after its bucket has been opened.
-        call.Bucket?.Credential = Credential;
+        return new AccessKeyCredential(signature.AccessKey, key, caller);
     }
 
     /// <summary>Unseals a key's secret. If that fails, the gateway reports the error to the cluster's health.</summary>

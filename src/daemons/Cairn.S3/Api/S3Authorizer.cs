@@ -110,13 +110,15 @@ internal static class S3Authorizer
     }
 
     /// <summary>Authorizes ListBuckets.</summary>
-    /// <returns>The name of the caller.</returns>
+    /// <returns>
+    /// The user whose buckets are listed. For a role, that is the owner of the buckets that it creates.
+    /// </returns>
     public static string AuthorizeListingOfBuckets(S3Call call)
     {
         string? name = call.User;
         Require(name is not null, AccessDenied, "An anonymous request cannot list buckets.");
         RequireAllowed(call, config: null, call.PolicyContext.CreateRequest(bucket: "*", "ListAllMyBuckets", key: ""));
-        return name;
+        return call.Caller.BucketOwner ?? name;
     }
 
     /// <summary>Refuses DeleteObjects before its document is read, if no key could be deleted.</summary>

@@ -74,14 +74,17 @@ internal sealed class S3Call : IDisposable
 
     /// <summary>Waits until the limits of the request's party let it start. That party is known after authentication.</summary>
     /// <exception cref="S3Exception">SlowDown.</exception>
-    public async ValueTask AdmitAsync()
+    public ValueTask AdmitAsync() => AdmitAsync(WorkPrices.OfRequest(Request));
+
+    /// <inheritdoc cref="AdmitAsync()"/>
+    public async ValueTask AdmitAsync(Work work)
     {
         (PartyId party, UserRecord? limits) = await GetPartyAsync();
-        bool hasWaited = await Meter.AdmitAsync(party, limits, WorkPrices.OfRequest(Request));
+        bool hasWaited = await Meter.AdmitAsync(party, limits, work);
         if (hasWaited)
         {
             // A bucket trusts its configuration for a short time after it has been opened, so the view must be recent.
-            View = await Gateway.Store.Catalog.GetViewAsync().WaitAsync(Token);
+            await RefreshViewAsync();
             if (Authenticator.Credential is ICredential credential)
             {
                 await credential.RequireValidAsync(View, Token);
@@ -128,6 +131,9 @@ internal sealed class S3Call : IDisposable
 
         return (bucket, config);
     }
+
+    /// <summary>Makes <see cref="View"/> include the changes up to now.</summary>
+    public async Task RefreshViewAsync() => View = await Gateway.Store.Catalog.GetViewAsync().WaitAsync(Token);
 
     public async Task RunAsync(S3Operation operation)
     {

@@ -21,10 +21,11 @@ internal static class S3Router
         grant-write grant-write-acp if-match-last-modified-time if-match-size max-parts metadata-directive
         mp-object-size object-attributes object-lock-legal-hold object-lock-mode object-lock-retain-until-date
         object-ownership optional-object-attributes part-number-marker request-payer sdk-checksum-algorithm
-        server-side-encryption server-side-encryption-customer-algorithm server-side-encryption-customer-key
-        server-side-encryption-customer-key-md5 signature signedheaders source-expected-bucket-owner storage-class
-        tagging tagging-directive te trailer transition-default-minimum-object-size user-agent
-        website-redirect-location object-annotation-directive server-side-encryption-bucket-key-enabled
+        security-token server-side-encryption server-side-encryption-customer-algorithm
+        server-side-encryption-customer-key server-side-encryption-customer-key-md5 signature signedheaders
+        source-expected-bucket-owner storage-class tagging tagging-directive te trailer
+        transition-default-minimum-object-size user-agent website-redirect-location object-annotation-directive
+        server-side-encryption-bucket-key-enabled
         """;
 
     private static readonly HashSet<string> KnownHeaders =

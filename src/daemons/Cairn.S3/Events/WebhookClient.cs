@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net.Http.Headers;
-using System.Security.Cryptography.X509Certificates;
+using Cairn.S3.Hosting;
 
 namespace Cairn.S3.Events;
 
@@ -17,12 +17,6 @@ internal sealed class WebhookClient(TimeProvider time) : IDisposable
     private const int MaxRequestsPerEndpoint = 64;
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
-
-    private static readonly string[] SystemCas =
-    [
-        "/etc/ssl/certs/ca-certificates.crt",
-        "/etc/pki/tls/certs/ca-bundle.crt",
-    ];
 
     /// <summary>The connection pools, by the CAs that they trust.</summary>
     private readonly ConcurrentDictionary<string, Lazy<HttpMessageInvoker>> _pools = new();
@@ -63,18 +57,6 @@ internal sealed class WebhookClient(TimeProvider time) : IDisposable
     /// <param name="trustedCas">In PEM format, or empty for those of the host.</param>
     private static HttpMessageInvoker CreatePool(string trustedCas)
     {
-        X509ChainPolicy trust = new()
-        {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
-            RevocationMode = X509RevocationMode.NoCheck,
-            DisableCertificateDownloads = true,
-        };
-
-        // The executable does not load the system's CAs by itself.
-        string pem =
-            trustedCas.Length > 0 ? trustedCas : string.Concat(SystemCas.Where(File.Exists).Select(File.ReadAllText));
-        trust.CustomTrustStore.ImportFromPem(pem);
-
         SocketsHttpHandler handler = new()
         {
             AllowAutoRedirect = false,
@@ -84,7 +66,7 @@ internal sealed class WebhookClient(TimeProvider time) : IDisposable
 
             // New connections resolve the host's name again.
             PooledConnectionLifetime = TimeSpan.FromMinutes(5),
-            SslOptions = { CertificateChainPolicy = trust },
+            SslOptions = { CertificateChainPolicy = OutgoingTls.CreateTrustPolicy(trustedCas) },
         };
         return new HttpMessageInvoker(handler);
     }

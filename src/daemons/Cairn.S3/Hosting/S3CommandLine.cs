@@ -16,6 +16,7 @@ using Cairn.Metrics;
 using Cairn.S3.Events;
 using Cairn.S3.Limits;
 using Cairn.S3.Maintenance;
+using Cairn.S3.Sessions;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -186,7 +187,7 @@ internal static class S3CommandLine
         // The service key unseals the secrets of access keys. It is fetched before the first request, so that
         // authentication never depends on a quorum.
         ServiceKeyring keyring = new(ServiceKeyOwner.S3, Connect, time);
-        await keyring.GetCurrentAsync(stopping);
+        ServiceKey serviceKey = await keyring.GetCurrentAsync(stopping);
 
         events.Attach(store, keyring.TryUnsealAsync);
         EventSurvey eventSurvey = new(store, events, keyring.TryUnsealAsync, maintenanceInterval, time);
@@ -199,6 +200,12 @@ internal static class S3CommandLine
         using S3Gateway gateway = new(store, masterKeys, keyring, metrics, problems, domains, logsAccess, time, logger)
         {
             HasLegacyDefaults = parsed.GetValue(LegacyDefaults),
+            Sessions = new SessionTokens(serviceKey),
+            ProviderKeys = new ProviderKeyCache(
+                provider => ProviderDiscovery.GetKeysAsync(provider, time),
+                problems.Add,
+                time
+            ),
         };
 
         using SocketBufferPool sockets = new();

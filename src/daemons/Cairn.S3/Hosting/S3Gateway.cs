@@ -6,7 +6,9 @@ using Cairn.Control;
 using Cairn.Hosting.Listening;
 using Cairn.S3.Api;
 using Cairn.S3.Config;
+using Cairn.S3.Iam;
 using Cairn.S3.Limits;
+using Cairn.S3.Sessions;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -43,6 +45,10 @@ internal sealed class S3Gateway(
 
     public TimeProvider Time => time;
 
+    public required SessionTokens Sessions { get; init; }
+
+    public required ProviderKeyCache ProviderKeys { get; init; }
+
     /// <summary>Whether new buckets have ACLs enabled, and an Allow that can never apply is accepted.</summary>
     public bool HasLegacyDefaults { get; init; }
 
@@ -74,6 +80,7 @@ internal sealed class S3Gateway(
         S3Call? call = null;
         S3Exception? failure = null;
         string operationName = "-";
+        bool isQuery = false;
 
         // The OnStarting callback runs just before the headers are sent, and sees the value that call has by then.
         metrics.Start();
@@ -82,8 +89,9 @@ internal sealed class S3Gateway(
         try
         {
             S3Request request = ParseRequest(http.Request, target);
-            bool isPreflight = request.Method == "OPTIONS";
-            RequestSignature? signature = isPreflight ? null : RequestSignature.Parse(request, store.NowMs);
+            isQuery = QueryRequest.Matches(request);
+            bool startsAnonymously = isQuery || request.Method == "OPTIONS";
+            RequestSignature? signature = startsAnonymously ? null : RequestSignature.Parse(request, store.NowMs);
 
             S3CatalogView view = await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted);
             call = new S3Call(http, request, this, view);
@@ -92,7 +100,7 @@ internal sealed class S3Gateway(
 
             // A presigned URL has its x-amz-* headers in the query.
             request.HoistQuery();
-            S3Operation operation = S3Router.Route(request);
+            S3Operation operation = isQuery ? await QueryApi.RouteAsync(call) : S3Router.Route(request);
             operationName = operation.Name;
             await OpenBucketAndRunAsync(call, operation);
         }
@@ -101,6 +109,12 @@ internal sealed class S3Gateway(
             failure = Translate(e);
             ReportFailure(e, failure, requestId);
             failure = await RequestMeter.Of(http).ChargeFailureAsync(failure);
+
+            if (isQuery && !http.Response.HasStarted)
+            {
+                await QueryApi.WriteErrorAsync(http.Response, failure, requestId);
+                return;
+            }
 
             // A slow operation sends white space to keep the connection alive, and an error document can still follow
             // that.

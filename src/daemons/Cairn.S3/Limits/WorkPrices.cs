@@ -17,6 +17,9 @@ internal static class WorkPrices
 
     public const long TlsHandshake = 4000;
 
+    /// <summary>The token of an identity provider is parsed, and its signature is verified.</summary>
+    public const long IdentityToken = 4000;
+
     /// <summary>Data that is not stored in the index takes two more writes, and later its garbage collection.</summary>
     public const long StoredBlob = 15_000;
 
@@ -46,6 +49,12 @@ internal static class WorkPrices
     /// <summary>Returns what is known about the work of a request before it starts.</summary>
     public static Work OfRequest(S3Request request)
     {
+        // The action of a request for IAM or STS is in its body, and is charged later.
+        if (QueryRequest.Matches(request))
+        {
+            return new Work(Request, Requests: 1);
+        }
+
         bool isRead = request.Method is "GET" or "HEAD" or "OPTIONS";
         bool isForService = request.Bucket == "";
         if (isRead)
@@ -60,7 +69,19 @@ internal static class WorkPrices
             return new Work(CatalogChange, Requests: 1, Changes: 1);
         }
 
-        return new Work(isForService ? CatalogChange : Request + Write, Requests: 1);
+        return new Work(Request + Write, Requests: 1);
+    }
+
+    /// <summary>Returns the work of a signed request for IAM or STS.</summary>
+    public static Work OfQuery(string service, string action)
+    {
+        if (service == "sts")
+        {
+            return new Work(Request + Write, Requests: 1);
+        }
+
+        bool isRead = action.HasPrefix("Get") || action.HasPrefix("List");
+        return isRead ? new Work(BucketListing, Requests: 1) : new Work(CatalogChange, Requests: 1, Changes: 1);
     }
 
     public static Work OfReceiving(long bytes) => new(Read + (bytes * ReceivedMebibyte / Mebibyte), bytes);

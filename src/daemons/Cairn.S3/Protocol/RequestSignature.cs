@@ -6,9 +6,14 @@ namespace Cairn.S3.Protocol;
 /// <summary>A claim that a request was made by the holder of an access key.</summary>
 internal abstract class RequestSignature(string accessKey)
 {
+    public const string SessionTokenHeader = "x-amz-security-token";
+
     protected const long MaxSkewMs = 15 * 60_000;
 
     public string AccessKey => accessKey;
+
+    /// <summary>The token that comes with a temporary access key. It is null or empty for any other key.</summary>
+    public string? SessionToken { get; set; }
 
     /// <summary>
     /// The x-amz-* fields that this signature consists of, by condition key. A request may carry others, unverified.
@@ -18,6 +23,15 @@ internal abstract class RequestSignature(string accessKey)
     /// <summary>Parses the signature, and checks everything that does not need the secret key.</summary>
     /// <returns>Null if the request is anonymous.</returns>
     public static RequestSignature? Parse(S3Request request, long nowMs)
+    {
+        RequestSignature? signature = ParseAnyVersion(request, nowMs);
+
+        // Parsing a URL of version 2 has turned its parameter into a header.
+        signature?.SessionToken = request[SessionTokenHeader] ?? request.GetQuery("X-Amz-Security-Token");
+        return signature;
+    }
+
+    private static RequestSignature? ParseAnyVersion(S3Request request, long nowMs)
     {
         string? header = request["authorization"];
         bool isPresignedV4 = request.Query.ContainsKey("X-Amz-Algorithm");

@@ -75,6 +75,12 @@ internal static class S3Xml
     public static byte[] FormatXml(XElement root)
     {
         string xmlNamespace = root.Name.LocalName is "Error" or "PostResponse" ? "" : Namespace;
+        return FormatXml(root, xmlNamespace);
+    }
+
+    /// <inheritdoc cref="FormatXml(XElement)"/>
+    public static byte[] FormatXml(XElement root, string xmlNamespace)
+    {
         using MemoryStream output = new();
         using (XmlWriter writer = XmlWriter.Create(output, WriterSettings))
         {

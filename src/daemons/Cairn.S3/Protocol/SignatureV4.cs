@@ -15,6 +15,7 @@ internal sealed class SignatureV4 : RequestSignature
     public const string Algorithm = "AWS4-HMAC-SHA256";
     public const string UnsignedPayload = "UNSIGNED-PAYLOAD";
 
+    private const string S3Service = "s3";
     private const long MaxLifetimeSeconds = 7 * 86_400;
     private const int MaxSignedHeaders = 128;
 
@@ -42,6 +43,7 @@ internal sealed class SignatureV4 : RequestSignature
     /// the access key are called the scope.
     /// </summary>
     private SignatureV4(
+        string service,
         string[] credential,
         long timeMs,
         string signature,
@@ -59,29 +61,45 @@ internal sealed class SignatureV4 : RequestSignature
         // The scope's date must be the date part of the request's time. Any region is accepted.
         string date = _time[.."yyyyMMdd".Length];
         Require(
-            _scope is [var scopeDate, _, "s3", "aws4_request"] && scopeDate == date,
+            _scope is [_, _, _, "aws4_request"] && _scope[0] == date,
             AuthorizationHeaderMalformed,
-            "The credential must be ACCESS-KEY/DATE/REGION/s3/aws4_request, with the date of the request."
+            "The credential must be ACCESS-KEY/DATE/REGION/SERVICE/aws4_request, with the date of the request."
         );
+
+        // A signature for S3 need not cover the body, which in IAM and STS is the whole request.
+        if (_scope[2] != service)
+        {
+            throw new S3Exception(AuthorizationHeaderMalformed, $"The credential must be for the service {service}.");
+        }
     }
 
     private string TimeAndScope => $"{_time}\n{string.Join('/', _scope)}";
 
     /// <summary>Parses the signature in an Authorization header, and checks that the request is recent.</summary>
-    public static SignatureV4 FromHeader(S3Request request, string header, long nowMs)
+    public static SignatureV4 FromHeader(S3Request request, string header, long nowMs) =>
+        FromHeader(request, header, S3Service, request["x-amz-content-sha256"], nowMs);
+
+    /// <inheritdoc cref="FromHeader(S3Request, string, long)"/>
+    /// <param name="service">The service that the signature must be for.</param>
+    /// <param name="payloadHash">What stands for the body in the signed text, or null if the request lacks it.</param>
+    public static SignatureV4 FromHeader(
+        S3Request request,
+        string header,
+        string service,
+        string? payloadHash,
+        long nowMs
+    )
     {
         string[] fields = header[Algorithm.Length..].Split([',', ' '], StringSplitOptions.RemoveEmptyEntries);
 
         string? amzDate = request["x-amz-date"];
         long timeMs = CheckTime(TryParseRequestTime(request, amzDate), nowMs);
-
-        string payloadHash = request["x-amz-content-sha256"]
-            ?? throw new S3Exception(InvalidRequest, "The header x-amz-content-sha256 is missing.");
+        Require(payloadHash is not null, InvalidRequest, "The header x-amz-content-sha256 is missing.");
 
         string credential = GetHeaderField(fields, "Credential=");
         string signedHeaders = GetHeaderField(fields, "SignedHeaders=");
         string signature = GetHeaderField(fields, "Signature=");
-        SignatureV4 result = Create(request, credential, timeMs, signedHeaders, signature, payloadHash);
+        SignatureV4 result = Create(request, service, credential, timeMs, signedHeaders, signature, payloadHash);
 
         // The conditions of a bucket policy can test the date, because the signature covers it.
         if (amzDate is not null)
@@ -111,7 +129,15 @@ internal sealed class SignatureV4 : RequestSignature
         string credential = GetQueryField(request, "Credential");
         string signedHeaders = GetQueryField(request, "SignedHeaders");
         string signature = GetQueryField(request, "Signature");
-        SignatureV4 result = Create(request, credential, timeMs.Value, signedHeaders, signature, payloadHash);
+        SignatureV4 result = Create(
+            request,
+            S3Service,
+            credential,
+            timeMs.Value,
+            signedHeaders,
+            signature,
+            payloadHash
+        );
 
         // The conditions of a bucket policy can test the fields of the signature.
         foreach (string name in QueryFields)
@@ -139,7 +165,7 @@ internal sealed class SignatureV4 : RequestSignature
     {
         long timeMs = TryParseIsoTime(date)
             ?? throw new S3Exception(InvalidArgument, "The field x-amz-date is invalid.");
-        SignatureV4 result = new(credential.Split('/'), timeMs, signature, _ => [policy]);
+        SignatureV4 result = new(S3Service, credential.Split('/'), timeMs, signature, _ => [policy]);
         result.PolicyValues["s3:x-amz-algorithm"] = Algorithm;
         result.PolicyValues["s3:x-amz-credential"] = credential;
         result.PolicyValues["s3:x-amz-date"] = date;
@@ -200,6 +226,7 @@ internal sealed class SignatureV4 : RequestSignature
     /// </summary>
     private static SignatureV4 Create(
         S3Request request,
+        string service,
         string credential,
         long timeMs,
         string signedHeaders,
@@ -219,7 +246,7 @@ internal sealed class SignatureV4 : RequestSignature
         IEnumerable<string> canonicalRequests = paths
             .Distinct()
             .Select(path => $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payloadHash}");
-        return new SignatureV4(credential.Split('/'), timeMs, signature, getSignedTexts: timeAndScope =>
+        return new SignatureV4(service, credential.Split('/'), timeMs, signature, getSignedTexts: timeAndScope =>
             GetStringsToSign(canonicalRequests, timeAndScope)
         );
     }
