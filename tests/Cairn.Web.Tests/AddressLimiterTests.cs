@@ -59,6 +59,19 @@ public sealed class AddressLimiterTests
     }
 
     [Fact]
+    public void A_lack_of_memory_closes_neither_busy_connections_nor_the_few_that_a_client_has_just_used()
+    {
+        _limiter = new(maxConnections: 2048, maxPerAddress: 512, proxies: [], _clock);
+        Client[] spared = [.. Connect(8, "192.0.2.1", isBusy: false), .. Connect(8, "192.0.2.2", isBusy: true)];
+        Client[] hoarded = Connect(100, "192.0.2.2", isBusy: false);
+
+        _limiter.EvictIdle(count: 1000);
+
+        Assert.All(hoarded, static client => Assert.True(client.IsAborted));
+        Assert.DoesNotContain(spared, static client => client.IsAborted);
+    }
+
+    [Fact]
     public void A_connection_that_sends_no_request_is_closed()
     {
         _limiter = new(maxConnections: 10, maxPerAddress: 8, proxies: [], _clock);

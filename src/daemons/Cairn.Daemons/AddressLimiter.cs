@@ -31,6 +31,12 @@ public sealed class AddressLimiter(
     /// <summary>Kestrel's own timeout for the headers starts only with their first byte.</summary>
     private static readonly TimeSpan FirstRequestTimeout = TimeSpan.FromSeconds(10);
 
+    /// <summary>An ordinary busy client has no more connections than this.</summary>
+    private const int OrdinaryConnections = 64;
+
+    /// <summary>A busy client uses each of its connections at least this often.</summary>
+    private static readonly TimeSpan OrdinaryPause = TimeSpan.FromSeconds(2);
+
     private readonly Lock _gate = new();
     private readonly Dictionary<string, Source> _sources = [];
     private ConnectionCounts _counts;
@@ -123,21 +129,32 @@ public sealed class AddressLimiter(
         }
     }
 
-    /// <summary>Closes up to a number of idle connections, starting with the addresses that have the most.</summary>
+    /// <summary>
+    /// Closes up to a number of idle connections, starting with the addresses that have the most. Those of an ordinary
+    /// busy client are spared, because they are idle only between two requests.
+    /// </summary>
     public void EvictIdle(int count)
     {
         lock (_gate)
         {
-            for (int i = 0; i < count; i++)
+            LimitedConnection[] victims =
+            [
+                .. _sources.Values.OrderByDescending(static source => source.Weight).SelectMany(ListUnused).Take(count),
+            ];
+            foreach (LimitedConnection victim in victims)
             {
-                LimitedConnection? victim = FindVictim(_sources.Values);
-                if (victim is not { IsIdle: true })
-                {
-                    return;
-                }
-
                 Evict(victim, "memory for connections");
             }
+        }
+
+        IEnumerable<LimitedConnection> ListUnused(Source source)
+        {
+            TimeSpan minPause = source.Weight > OrdinaryConnections ? TimeSpan.Zero : OrdinaryPause;
+            return source
+                .Connections.Where(connection =>
+                    connection.IsIdle && time.GetElapsedTime(connection.LastUsedAt) >= minPause
+                )
+                .OrderBy(static connection => connection.LastUsedAt);
         }
     }
 
