@@ -71,6 +71,19 @@ public sealed class FairSchedulerTests
     }
 
     [Fact]
+    public void A_user_keeps_half_of_its_rate_in_the_first_seconds_of_an_attack_too()
+    {
+        Client victim = AddUser("victim", connections: 8);
+        Advance(seconds: 1);
+        victim.Work = 0;
+        AddUser("mallory", connections: 200);
+        _clients.Add(new Client(new PartyId("anonymous", IsUser: false), connections: 200));
+        Advance(Client.MeasuredSeconds);
+
+        Assert.InRange(victim.Share, 0.5, 1);
+    }
+
+    [Fact]
     public void A_limit_ends_with_the_competition()
     {
         Client alice = AddUser("alice", connections: 4);

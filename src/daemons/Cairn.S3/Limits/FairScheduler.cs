@@ -22,14 +22,20 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
     private const double Decrease = 0.8;
     private const double Increase = 1.1;
 
+    /// <summary>A flood is cut off within a few intervals, even if that briefly leaves capacity unused.</summary>
+    private const double FastDecrease = 0.5;
+
+    /// <summary>An ordinary party must soon get back what a decrease has taken from it.</summary>
+    private const double FastIncrease = 1.25;
+
     /// <summary>A tenth of each core, so that other programs that saturate the host cannot stop the gateway.</summary>
     private const double MinLevelPerCore = 100_000;
 
     /// <summary>The weight of all addresses together, and the least weight of a user.</summary>
-    private const double LowWeight = 0.25;
+    private const double LowWeight = 0.125;
 
-    /// <summary>The weight of a user falls with the number of its requests beyond this.</summary>
-    private const double FullWeightDemand = 48;
+    /// <summary>The weight of a user falls with the square of the number of its requests beyond this.</summary>
+    private const double FullWeightDemand = 56;
 
     /// <summary>An ordinary busy client has no more requests than this at once.</summary>
     private const int OrdinaryDemand = 64;
@@ -239,7 +245,8 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
             return _addressWeight;
         }
 
-        return Math.Clamp(FullWeightDemand / Math.Max(party.Demand, 1), LowWeight, 1);
+        double ratio = FullWeightDemand / Math.Max(party.Demand, 1);
+        return Math.Clamp(ratio * ratio, LowWeight, 1);
     }
 
     private double GetNextLevel(bool isSaturated, long nowMs)
@@ -247,10 +254,14 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
         double highest = 0;
         double lowestCompeting = double.PositiveInfinity;
         bool isAnyoneLimited = false;
+        bool isOrdinaryLimited = false;
+        bool isFlooded = false;
         foreach (Party party in _parties.Values)
         {
             highest = Math.Max(highest, GetUsedLevel(party));
             isAnyoneLimited |= party.Share.IsOverdrawn;
+            isOrdinaryLimited |= party.Share.IsOverdrawn && party.Id.IsUser && party.Demand <= OrdinaryDemand;
+            isFlooded |= party.InProgress > OrdinaryDemand;
             if (IsCompeting(party, nowMs))
             {
                 lowestCompeting = Math.Min(lowestCompeting, GetUsedLevel(party));
@@ -262,11 +273,13 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
         if (isSaturated && lowestCompeting < effective)
         {
             double floor = Math.Max(lowestCompeting, MinLevelPerCore * cores);
-            return Math.Max(Decrease * effective, floor);
+            double decrease = isFlooded ? FastDecrease : Decrease;
+            return Math.Max(decrease * effective, floor);
         }
 
         bool isUnnecessary = !isSaturated && !isAnyoneLimited && _level > 4 * highest;
-        return isUnnecessary ? TokenBucket.Unlimited : Increase * _level;
+        double increase = isOrdinaryLimited ? FastIncrease : Increase;
+        return isUnnecessary ? TokenBucket.Unlimited : increase * _level;
     }
 
     private void ReportLongQueue(Party party, long nowMs)
