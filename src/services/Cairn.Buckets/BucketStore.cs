@@ -130,6 +130,9 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         {
             // Maintenance may have removed the orphan record before the index existed.
             await GetMap(bucket).TryAsync(ShardMap.RootId, new ObjectOperation().Remove(), token);
+
+            // A client could otherwise fill the catalog with refused creations, whose orphans remain for a day.
+            await Catalog.UpdateAsync(transaction => RemoveOrphanAsync(transaction, bucket.Id), token);
             throw;
         }
     }
@@ -215,6 +218,19 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         return owner;
     }
 
+    /// <returns>Whether the orphan existed.</returns>
+    private static async Task<bool> RemoveOrphanAsync(CatalogTransaction transaction, string bucketId)
+    {
+        OrphanRecord? orphan = await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucketId);
+        if (orphan is null)
+        {
+            return false;
+        }
+
+        transaction.Remove(S3Catalog.Orphans + bucketId);
+        return true;
+    }
+
     /// <summary>Replaces the pending orphan with the bucket, unless maintenance has claimed the orphan.</summary>
     private static async Task<BucketRecord> FinishCreationAsync(
         CatalogTransaction transaction,
@@ -284,7 +300,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     /// <summary>
-    /// Describes the index of a removed bucket. An orphan counts toward no limit, so of the configuration it keeps only
+    /// Describes an index without a bucket. An orphan counts toward no limit, so of the configuration it keeps only
     /// the endpoints to which its remaining events are sent.
     /// </summary>
     private static OrphanRecord CreateOrphan(BucketRecord removed)
@@ -314,7 +330,9 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         bucket.DataPool = bucket.DataPool == 0 ? settings!.DataPool : bucket.DataPool;
         client.OpenPool(bucket.DataPool); // This throws if the pool has been removed.
 
-        transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
+        OrphanRecord orphan = CreateOrphan(bucket);
+        orphan.IsPending = true;
+        transaction.Set(S3Catalog.Orphans + bucket.Id, orphan);
         return await CheckCreationAsync(transaction, bucket, ignoresLimit);
     }
 

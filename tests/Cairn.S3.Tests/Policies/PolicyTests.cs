@@ -67,6 +67,31 @@ public sealed class PolicyTests
     }
 
     [Fact]
+    public void A_policy_with_thousands_of_short_values_is_refused()
+    {
+        string values = string.Join(',', Enumerable.Repeat("1", 5000));
+        string json = CreateJson(
+            "Allow",
+            "s3:GetObject",
+            Objects,
+            $$"""{"StringEquals": {"aws:Referer": [{{values}}]} }"""
+        );
+
+        Assert.Throws<S3Exception>(() => Policy.Parse(json, PolicyKind.Bucket, "b"));
+    }
+
+    [Fact]
+    public void A_date_with_a_long_fraction_does_not_escape_a_denial()
+    {
+        const string Condition = """{"DateGreaterThan": {"s3:object-lock-retain-until-date": "2028-01-01"}}""";
+        Policy policy = Policy.Parse(CreateJson("Deny", "s3:PutObject", Objects, Condition), PolicyKind.Bucket, "b");
+        string[] date = ["2099-01-01T00:00:00.000000000Z"];
+        AccessRequest request = new(Caller.Anonymous, PolicyActions.S3("PutObject"), Arns.ForS3("b", "k"), _ => date);
+
+        Assert.Equal(PolicyEffect.Deny, policy.Evaluate(request));
+    }
+
+    [Fact]
     public void A_pattern_matches_what_its_regular_expression_does() =>
         Gen.Select(Gen.String[Gen.Char["ab*?"], 0, 8], Gen.String[Gen.Char["ab*"], 0, 10])
             .Sample(

@@ -1,3 +1,4 @@
+using Cairn.Messaging;
 using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
@@ -16,13 +17,12 @@ internal static class ListingReader
         await call.ReserveMemoryAsync();
 
         string shardKey = query.AfterKey;
-        using CancellationTokenSource overdue = new(MaxShardDelay, call.Gateway.Time);
-        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(call.Token, overdue.Token);
+        using TimeoutSource attempt = new(MaxShardDelay, call.Gateway.Time, call.Token);
         try
         {
             return await call.Bucket.ListAsync(query with { OnShardRead = RestartTimer }, attempt.Token);
         }
-        catch (OperationCanceledException) when (overdue.IsCancellationRequested)
+        catch (OperationCanceledException) when (!call.Token.IsCancellationRequested)
         {
             call.ReleaseMemory();
         }
@@ -38,7 +38,7 @@ internal static class ListingReader
         {
             ChargeForRead(key);
             shardKey = key;
-            overdue.CancelAfter(MaxShardDelay);
+            attempt.Restart(MaxShardDelay);
         }
     }
 }

@@ -68,13 +68,6 @@ internal static class ObjectAttributes
         ApplyRetentionHeaders(call, result);
         ApplyLegalHoldHeader(call, result);
 
-        // Without the default retention, an object would silently lack its protection.
-        Require(
-            result.RetentionMode != "" || !call.Config.Problems.ContainsKey("object-lock"),
-            InvalidBucketState,
-            "The default retention of the bucket is unknown. Replace its object lock configuration."
-        );
-
         result.Encryption = await ObjectEncryption.ChooseAsync(call);
         return result;
     }
@@ -84,6 +77,13 @@ internal static class ObjectAttributes
     /// </summary>
     public static ObjectRecord ApplyDefaultRetention(S3Call call, ObjectRecord created)
     {
+        // Without the default retention, an object would silently lack its protection.
+        Require(
+            created.RetentionMode != "" || !call.Config.Problems.ContainsKey("object-lock"),
+            InvalidBucketState,
+            "The default retention of the bucket is unknown. Replace its object lock configuration."
+        );
+
         BucketConfig.RetentionPeriod? retention = call.Config.DefaultRetention;
         if (created.RetentionMode == "" && retention is not null)
         {

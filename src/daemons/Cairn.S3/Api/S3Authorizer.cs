@@ -1,5 +1,6 @@
 using Cairn.Buckets.Catalog;
 using Cairn.S3.Config;
+using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
 
@@ -251,12 +252,33 @@ internal static class S3Authorizer
     }
 
     private static AccessRequest Describe(S3Call call, string action, string key, ObjectRecord? version = null) =>
-        call.PolicyContext.CreateRequest(call.Config.Record.Name, action, key, version);
+        call.PolicyContext.CreateRequest(
+            call.Config.Record.Name,
+            action,
+            key,
+            version,
+            version is null ? null : call.VersionId
+        );
 
     /// <param name="config">Null if the action is not on an existing bucket.</param>
     private static AccessDecision Decide(S3Call call, BucketConfig? config, AccessRequest asked)
     {
+        ChargeForPolicies(call, config, asked.Caller);
         return config is null ? AccessEvaluator.Decide(asked) : AccessEvaluator.Decide(asked, config.Access);
+    }
+
+    private static void ChargeForPolicies(S3Call call, BucketConfig? config, Caller caller)
+    {
+        long steps = config?.Policy?.Steps ?? 0;
+        steps += caller.Policies.Sum(static policy => policy.Steps);
+        steps += caller.Restrictions.Sum(static policy => policy.Steps);
+
+        // The price of a request includes ordinary policies.
+        long price = WorkPrices.OfPolicy(steps);
+        if (price > WorkPrices.Request / 10)
+        {
+            call.Charge(price);
+        }
     }
 
     private static void RequireAllowed(S3Call call, BucketConfig? config, AccessRequest asked)

@@ -76,21 +76,8 @@ internal static class S3Text
     public static long? TryParseNumber(string? text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
 
-    /// <returns>Milliseconds since the Unix epoch.</returns>
-    public static long? TryParseIsoTime(string? text)
-    {
-        long? timeMs = TryParseTime(text, "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK", "yyyyMMdd'T'HHmmss'Z'", "yyyy-MM-dd");
-        if (timeMs is not null || text is null)
-        {
-            return timeMs;
-        }
-
-        // The framework parses at most seven digits of a fraction of a second, so any further digits are dropped.
-        int point = "yyyy-MM-ddTHH:mm:ss".Length;
-        int fractionEnd = point + ".FFFFFFF".Length;
-        bool hasLongFraction = text.Length > fractionEnd + 1 && text[point] == '.' && text[^1] == 'Z';
-        return hasLongFraction ? TryParseIsoTime(text[..fractionEnd] + "Z") : null;
-    }
+    /// <inheritdoc cref="IsoTime.TryParse"/>
+    public static long? TryParseIsoTime(string? text) => IsoTime.TryParse(text);
 
     /// <summary>Parses an HTTP date into milliseconds since the Unix epoch. The day of the week is ignored.</summary>
     public static long? TryParseHttpTime(string? text) =>

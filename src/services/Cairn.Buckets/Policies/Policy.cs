@@ -35,6 +35,12 @@ public sealed class Policy
     /// <summary>The limit on <see cref="Searches"/>.</summary>
     public const int MaxSearches = 128;
 
+    /// <summary>The limit on the values in all lists. Each takes about 150 bytes of memory, however short it is.</summary>
+    public const int MaxValues = 1200;
+
+    /// <summary>A search passes over the longest value in the time that it takes to compare this many values.</summary>
+    private const int StepsPerSearch = 512;
+
     private readonly PolicyStatement[] _statements;
 
     /// <summary>Whether a statement that may be a Deny could not be parsed.</summary>
@@ -46,6 +52,7 @@ public sealed class Policy
         _hasUnreadableDenial = hasUnreadableDenial;
         Problem = problem;
         Searches = statements.Sum(static statement => statement.Searches);
+        Steps = statements.Sum(static statement => statement.ValueCount) + (Searches * StepsPerSearch);
     }
 
     /// <summary>The text that it was parsed from.</summary>
@@ -56,6 +63,9 @@ public sealed class Policy
 
     /// <summary>How often an evaluation can pass over a key or the value of a header, at most.</summary>
     public int Searches { get; }
+
+    /// <summary>The most work that an evaluation can take, in comparisons of one value.</summary>
+    public int Steps { get; }
 
     /// <summary>Whether it allows something to anyone.</summary>
     public bool IsPublic => _statements.Any(static statement => statement.IsPublic);

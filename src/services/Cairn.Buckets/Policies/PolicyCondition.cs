@@ -12,14 +12,6 @@ internal sealed class PolicyCondition
 
     private const string IfExistsSuffix = "IfExists";
 
-    private static readonly string[] DateFormats =
-    [
-        "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK",
-        "yyyy-MM-dd'T'HH:mmK",
-        "yyyyMMdd'T'HHmmss'Z'",
-        "yyyy-MM-dd",
-    ];
-
     private readonly ConditionOperator _operator;
     private readonly Quantifier _quantifier;
     private readonly bool _ifExists;
@@ -218,14 +210,7 @@ internal sealed class PolicyCondition
             return number;
         }
 
-        bool isDate = DateTimeOffset.TryParseExact(
-            text,
-            DateFormats,
-            CultureInfo.InvariantCulture,
-            DateTimeStyles.AssumeUniversal,
-            out DateTimeOffset date
-        );
-        return isDate && _operator.Comparison == Comparison.Date ? date.ToUnixTimeMilliseconds() / 1000m : null;
+        return _operator.Comparison == Comparison.Date ? IsoTime.TryParse(text) / 1000m : null;
     }
 
     private S3Exception CreateInvalidValue(string value) =>

@@ -16,6 +16,7 @@ internal sealed class PolicyParser(PolicyKind kind)
     private readonly List<PolicyStatement> _statements = [];
     private readonly HashSet<string> _sids = [];
     private int _searches;
+    private int _values;
     private string? _problem;
     private bool _hasUnreadableDenial;
 
@@ -68,6 +69,8 @@ internal sealed class PolicyParser(PolicyKind kind)
 
     private static string? FindText(JsonElement element, string name) =>
         element.TryGetProperty(name, out JsonElement value) ? value.ToString() : null;
+
+    private static bool IsAllow(JsonElement statement) => FindText(statement, "Effect") == "Allow";
 
     /// <summary>Returns the items of an array. A single value can take the place of an array.</summary>
     private static JsonElement[] GetItems(JsonElement element) =>
@@ -213,9 +216,10 @@ internal sealed class PolicyParser(PolicyKind kind)
         }
 
         JsonElement[] statements = GetItems(GetRequired(root, "Statement"));
-        for (int i = 0; i < statements.Length; i++)
+        // If a stored policy exceeds a limit, it is better to lose an Allow than a Deny.
+        foreach ((int index, JsonElement statement) in statements.Index().OrderBy(static entry => IsAllow(entry.Item)))
         {
-            AddStatement(statements[i], number: i + 1);
+            AddStatement(statement, number: index + 1);
         }
     }
 
@@ -231,27 +235,36 @@ internal sealed class PolicyParser(PolicyKind kind)
             }
 
             PolicyStatement statement = ParseStatement(json, label);
-            CountSearches(statement);
+            ChargeToLimits(statement);
             _statements.Add(statement);
         }
         catch (Exception e) when (IsMalformed(e))
         {
             string reason = e is S3Exception ? e.Message : "An element has the wrong type.";
             _problem ??= $"{label}: {reason}";
-            _hasUnreadableDenial |= FindText(json, "Effect") != "Allow";
+            _hasUnreadableDenial |= !IsAllow(json);
         }
     }
 
-    private void CountSearches(PolicyStatement statement)
+    private void ChargeToLimits(PolicyStatement statement)
     {
         if (_searches + statement.Searches > Policy.MaxSearches)
         {
             throw Policy.CreateError(
-                $"A policy can have {Policy.MaxSearches} variables and wildcards, besides one * in each value."
+                $"A policy can need {Policy.MaxSearches} searches. Each variable and each text between two stars needs "
+                    + "one, and such a text with a question mark needs one for each of its characters."
+            );
+        }
+
+        if (_values + statement.ValueCount > Policy.MaxValues)
+        {
+            throw Policy.CreateError(
+                $"A policy can have {Policy.MaxValues} principals, actions, resources and values."
             );
         }
 
         _searches += statement.Searches;
+        _values += statement.ValueCount;
     }
 
     private PolicyStatement ParseStatement(JsonElement json, string label)

@@ -19,7 +19,7 @@ internal sealed class PolicyStatement
 
     public required bool IsAllow { get; init; }
 
-    /// <summary>Null in an identity policy, which applies to whoever has it.</summary>
+    /// <summary>Null in an identity policy, which applies to the identity that has it.</summary>
     public required Selector<string>? Principals { get; init; }
 
     /// <summary>The patterns for actions, in lowercase.</summary>
@@ -43,6 +43,13 @@ internal sealed class PolicyStatement
     public int Searches =>
         Conditions.Sum(static condition => condition.Searches)
         + (Resources?.Items.Sum(static pattern => pattern.Searches) ?? 0);
+
+    /// <summary>The number of principals, actions, resources and values of conditions.</summary>
+    public int ValueCount =>
+        (Principals?.Items.Length ?? 0)
+        + ActionPatterns.Items.Length
+        + (Resources?.Items.Length ?? 0)
+        + Conditions.Sum(static condition => condition.Values.Count);
 
     public PolicyEffect Evaluate(AccessRequest request)
     {
