@@ -20,7 +20,6 @@ internal sealed class S3Call : IDisposable
         Request = request;
         Gateway = gateway;
         View = view;
-        Meter = RequestMeter.Of(http);
         Authenticator = new S3Authenticator(this);
         PolicyContext = new PolicyContext(this);
         Body = new S3RequestBody(this);
@@ -35,7 +34,7 @@ internal sealed class S3Call : IDisposable
 
     public S3CatalogView View { get; private set; }
 
-    public RequestMeter Meter { get; }
+    public RequestMeter Meter => field ??= RequestMeter.Of(Http);
 
     public S3Authenticator Authenticator { get; }
 
