@@ -153,7 +153,8 @@ public sealed class Bucket
         CancellationToken token
     )
     {
-        Recorder.RequireRoomForChange(key);
+        // The commit checks this too, but only after the data has been received.
+        Recorder.RequireRoomForCreation(key);
 
         // A small object is stored in its index entry instead of the data pool.
         bool isInline = payload.MaxLength <= Store.Options.InlineBytes;
@@ -173,7 +174,7 @@ public sealed class Bucket
 
             // The blob's ID is random, so it also supplies the random digits of the version ID.
             ObjectRecord version = entries.Add(added, IsVersioned, Store.NowMs, random: blob.Id);
-            Recorder.RecordChange(entries, version);
+            Recorder.RecordCreation(entries, version);
             return version;
         }
     }

@@ -82,6 +82,9 @@ public sealed class BucketMaintenance(BucketStore store)
         }
     }
 
+    /// <summary>Whether the catalog, as read since this instance was created, can justify a removal.</summary>
+    public Task<bool> AllowsRemovalAsync(CancellationToken token) => _guard.AllowsRemovalAsync(token);
+
     /// <summary>Reads the current record of a bucket, in order to apply the lifecycle rules that it has now.</summary>
     /// <returns>Null if the bucket has been removed, or if it or all maintenance is suspended.</returns>
     public async Task<BucketRecord?> FindForExpiryAsync(BucketRecord known, CancellationToken token)
@@ -166,8 +169,6 @@ public sealed class BucketMaintenance(BucketStore store)
         IndexTidier tidier = new(this, bucket, start: null);
         return RunSlicesAsync(tidier.RunSliceAsync, token);
     }
-
-    internal Task<bool> AllowsRemovalAsync(CancellationToken token) => _guard.AllowsRemovalAsync(token);
 
     internal bool IsDue(GarbageRecord garbage, long nowMs) => IsOlder(garbage.SinceMs, nowMs, GetDelay(garbage));
 

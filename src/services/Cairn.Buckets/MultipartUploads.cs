@@ -473,7 +473,7 @@ public readonly struct MultipartUploads(Bucket bucket)
             MarkFinished(entries, upload, kept: content.Blobs);
             attributes.Content = contentInEntry;
             ObjectRecord version = entries.Add(attributes, isVersioned, store.NowMs, random: store.Options.NewId());
-            recorder.RecordChange(entries, version);
+            recorder.RecordCreation(entries, version);
             return version;
         }
     }

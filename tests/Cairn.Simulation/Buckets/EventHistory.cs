@@ -22,7 +22,7 @@ internal sealed class EventHistory
     /// <summary>Delivers a batch of events of each key, and returns whether there were any.</summary>
     public async Task<bool> DeliverAsync(Bucket bucket)
     {
-        List<string> keys = await bucket.Events.ListKeysAsync(Endpoint, after: "", default);
+        List<string> keys = await bucket.Events.ListKeysAsync(Endpoint, after: "", onShardSkipped: null, default);
         await Task.WhenAll(keys.Select(key => DeliverAsync(bucket.Events, key)));
         return keys.Count > 0;
     }

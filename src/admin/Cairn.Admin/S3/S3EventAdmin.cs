@@ -198,12 +198,12 @@ public sealed class S3EventAdmin
     private static async Task<long> DiscardAllAsync(BucketEvents queue, string endpoint, CancellationToken token)
     {
         long count = 0;
-        List<string> keys = await queue.ListKeysAsync(endpoint, after: "", token);
+        List<string> keys = await queue.ListKeysAsync(endpoint, after: "", onShardSkipped: null, token);
         while (keys.Count > 0)
         {
             long[] counts = await Task.WhenAll(keys.Select(key => queue.DiscardAsync(key, endpoint, token)));
             count += counts.Sum();
-            keys = await queue.ListKeysAsync(endpoint, after: keys[^1], token);
+            keys = await queue.ListKeysAsync(endpoint, after: keys[^1], onShardSkipped: null, token);
         }
 
         return count;

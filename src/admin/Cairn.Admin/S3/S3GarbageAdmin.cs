@@ -8,7 +8,7 @@ namespace Cairn.Admin.S3;
 /// <summary>The garbage of a bucket, and the state of its lifecycle rules.</summary>
 /// <param name="IsRemoved">Whether the bucket has been removed, and only its garbage and its index remain.</param>
 /// <param name="Entries">The deleted or replaced versions and parts whose data has not been freed yet.</param>
-/// <param name="Bytes">The size of that data, before compression and replication.</param>
+/// <param name="Bytes">The size of that data, after compression and before replication.</param>
 /// <param name="Oldest">When the oldest of them became garbage, or null if there are none.</param>
 /// <param name="Pending">The uploads that are in progress, or that a killed gateway has left within the last day.</param>
 /// <param name="LastLifecyclePass">When a lifecycle pass was last completed, or null if none has been.</param>
@@ -26,7 +26,7 @@ public sealed record S3GarbageStatus(
 
 /// <summary>The result of a garbage collection.</summary>
 /// <param name="Entries">The versions and parts whose data has been freed.</param>
-/// <param name="Bytes">The size of that data, before compression and replication.</param>
+/// <param name="Bytes">The size of that data, after compression and before replication.</param>
 /// <param name="Problems">What could not be done. Everything else has been.</param>
 public sealed record S3GarbageResult(long Entries, long Bytes, IReadOnlyList<string> Problems);
 
@@ -116,6 +116,7 @@ public sealed class S3GarbageAdmin
                 hasMore = await survey.ReadSliceAsync(token);
             }
 
+            problem = survey.Failure?.Message;
             lifecycleMs = bucket.IsRemoved ? null : await LifecycleTime.ReadAsync(store.Open(bucket.Record), token);
         }
         catch (Exception e) when (e is CairnException or S3Exception or InvalidProtocolBufferException)

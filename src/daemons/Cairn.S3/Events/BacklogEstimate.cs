@@ -8,7 +8,8 @@ namespace Cairn.S3.Events;
 /// </summary>
 /// <remarks>
 /// Deliveries are not subtracted, because other gateways make them too. A count is due whenever this gateway has
-/// recorded a tenth of the limit, so each further gateway can exceed the limit by about that much.
+/// recorded a tenth of the limit, so each further gateway can exceed the limit by about that much. A count omits
+/// the shards that cannot be read. They accept no writes either, so their backlogs do not grow meanwhile.
 /// </remarks>
 /// <param name="limit">The number of events for one endpoint at which writes are refused.</param>
 internal sealed class BacklogEstimate(long limit, TimeProvider time)
@@ -34,6 +35,9 @@ internal sealed class BacklogEstimate(long limit, TimeProvider time)
 
     /// <summary>The result of the last count, by endpoint.</summary>
     public IReadOnlyDictionary<string, EventBacklog> Counted => Volatile.Read(ref _counted);
+
+    /// <summary>Why the last count has omitted a shard of the index, or null if it has not.</summary>
+    public Exception? ShardFailure { get; private set; }
 
     public bool HasRoom(string endpoint)
     {
@@ -87,13 +91,14 @@ internal sealed class BacklogEstimate(long limit, TimeProvider time)
     }
 
     /// <param name="counted">Null if the count has failed.</param>
-    public void EndCount(IReadOnlyDictionary<string, EventBacklog>? counted)
+    public void EndCount(IReadOnlyDictionary<string, EventBacklog>? counted, Exception? shardFailure = null)
     {
         lock (_gate)
         {
             if (counted is not null)
             {
                 _counted = counted;
+                ShardFailure = shardFailure;
                 foreach ((string endpoint, long included) in _recordedBeforeCount!)
                 {
                     _recorded[endpoint] -= included;

@@ -75,7 +75,7 @@ internal sealed class EventDispatcher(long maxBacklog, TimeProvider time, ILogge
     }
 
     /// <summary>Counts the backlogs of a bucket by endpoint, and has them delivered.</summary>
-    public async Task<IReadOnlyDictionary<string, EventBacklog>> SurveyAsync(BucketRecord bucket)
+    public async Task<BacklogEstimate> SurveyAsync(BucketRecord bucket)
     {
         BacklogEstimate estimate = GetEstimate(bucket);
         if (estimate.TryBeginCount())
@@ -89,7 +89,7 @@ internal sealed class EventDispatcher(long maxBacklog, TimeProvider time, ILogge
             AddWork(bucket, endpoint, static worker => worker.RequestScan());
         }
 
-        return backlogs;
+        return estimate;
     }
 
     /// <summary>Drops the estimates of all buckets but those that still have rules.</summary>
@@ -133,13 +133,14 @@ internal sealed class EventDispatcher(long maxBacklog, TimeProvider time, ILogge
     private async Task CountAsync(BucketRecord bucket, BacklogEstimate estimate)
     {
         Dictionary<string, EventBacklog>? counted = null;
+        Exception? shardFailure = null;
         try
         {
-            counted = await _store.Open(bucket).Events.CountAsync(stopping);
+            counted = await _store.Open(bucket).Events.CountAsync(e => shardFailure ??= e, stopping);
         }
         finally
         {
-            estimate.EndCount(counted);
+            estimate.EndCount(counted, shardFailure);
         }
     }
 

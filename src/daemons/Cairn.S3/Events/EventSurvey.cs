@@ -125,46 +125,55 @@ internal sealed class EventSurvey(
 
         async ValueTask VisitAsync(NotifyingBucket bucket, CancellationToken _)
         {
+            Exception? failure = null;
             try
             {
                 bucketIds.Enqueue(bucket.Record.Id);
-                await SurveyBucketAsync(bucket, backlogs);
+                failure = await SurveyBucketAsync(bucket, backlogs);
             }
-            catch (Exception e) when (IsOutage(e) || e is S3Exception { Error: NoSuchBucket })
+            catch (S3Exception e) when (e.Error == NoSuchBucket)
             {
-                // The next survey tries again, unless the index has just been purged.
+                // The index has just been purged.
             }
             catch (Exception e) when (!token.IsCancellationRequested)
             {
-                failures.Enqueue($"cannot read the events of bucket '{bucket.Record.Name}': {e.Message}");
+                failure = e;
+            }
+
+            if (failure is not null)
+            {
+                failures.Enqueue($"cannot read all events of bucket '{bucket.Record.Name}': {failure.Message}");
             }
         }
     }
 
-    private async Task SurveyBucketAsync(NotifyingBucket bucket, ConcurrentQueue<Backlog> backlogs)
+    /// <returns>Why a shard of the index has not been counted, or null.</returns>
+    private async Task<Exception?> SurveyBucketAsync(NotifyingBucket bucket, ConcurrentQueue<Backlog> backlogs)
     {
         // Health already reports a suspended bucket, and its events wait until it has been approved.
         BucketRecord record = bucket.Record;
         if (store.Catalog.IsSuspended(record))
         {
-            return;
+            return null;
         }
 
         // Maintenance soon discards the events of a removed bucket, so they need nobody's attention.
-        IReadOnlyDictionary<string, EventBacklog> counted = await dispatcher.SurveyAsync(record);
+        BacklogEstimate estimate = await dispatcher.SurveyAsync(record);
         if (bucket.IsRemoved)
         {
-            return;
+            return null;
         }
 
         foreach (string endpoint in record.ListEndpoints())
         {
-            EventBacklog? found = counted.GetValueOrDefault(endpoint);
+            EventBacklog? found = estimate.Counted.GetValueOrDefault(endpoint);
 
             // A time in the future comes from a wrong clock, and must not hide a backlog.
             double ageSeconds = found is null ? 0 : Math.Abs((store.NowMs - found.OldestMs) / 1000.0);
             backlogs.Enqueue(new Backlog(record.Name, record.Owner, endpoint, found?.Count ?? 0, ageSeconds));
         }
+
+        return estimate.ShardFailure;
     }
 
     /// <summary>Returns the most fundamental problem of an endpoint with its remedy, or null if it has none.</summary>

@@ -17,6 +17,7 @@ namespace Cairn.S3.Events;
 /// <para>
 /// Hints can be lost, because only the index is authoritative. A scan of the index finds the keys whose hints were lost
 /// or whose delivery has failed. Hinted keys do not wait for it, so keys that keep failing do not delay new events.
+/// A scan never waits between keys. If it leaves events, the next one follows after a <see cref="DeliveryBackoff"/>.
 /// </para>
 /// </remarks>
 internal sealed class EventWorker(
@@ -41,15 +42,17 @@ internal sealed class EventWorker(
     /// </summary>
     private static readonly byte[] Accepted = [1];
 
-    private static readonly TimeSpan MinRetryDelay = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromSeconds(30);
-
     /// <summary>
     /// Taking the lock again costs two writes and a scan, so it is kept between events that are close.
     /// </summary>
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(30);
 
     private readonly Channel<string> _hints = Channel.CreateBounded<string>(MaxHints);
+
+    private readonly DeliveryBackoff _backoff = new(time);
+
+    /// <summary>The key after which the next scan starts, or empty. Only one scan runs at a time.</summary>
+    private string _scanAfter = "";
 
     /// <summary>Guards the fields below.</summary>
     private readonly Lock _gate = new();
@@ -59,7 +62,6 @@ internal sealed class EventWorker(
 
     private bool _needsScan;
     private long _lastActiveAt;
-    private TimeSpan _retryDelay = MinRetryDelay;
 
     public bool HasWork
     {
@@ -93,7 +95,7 @@ internal sealed class EventWorker(
     }
 
     /// <summary>
-    /// Forwards some hints, or else holds the lock until the worker is idle. A failure is only reported.
+    /// Forwards some hints, or else holds the lock until the worker is idle or yields. A failure is only reported.
     /// </summary>
     public async Task StepAsync(CancellationToken stopping)
     {
@@ -109,10 +111,22 @@ internal sealed class EventWorker(
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
             RequestScan();
-            sender.ReportFailure(bucket, endpoint, e.Message);
-            await BackOffAsync(stopping);
+            ReportFailure(e);
+            await Task.Delay(_backoff.TakeDelay(), time, stopping);
+        }
+
+        if (_backoff.ShouldYield)
+        {
+            // The lock has been released, so a gateway that can reach the endpoint takes it during this pause.
+            RequestScan();
+            await Task.Delay(DeliveryBackoff.TurnLength, time, stopping);
+            _backoff.BeginTurn();
         }
     }
+
+    private static bool NeedsRetry(SendResult result) => result is SendResult.Rejected or SendResult.Failed;
+
+    private void ReportFailure(Exception failure) => sender.ReportFailure(bucket, endpoint, failure.Message);
 
     private EventHints TakeHints()
     {
@@ -163,7 +177,7 @@ internal sealed class EventWorker(
         if (held is null)
         {
             // The holder is about to start its watch, or it has died and its lock is about to expire.
-            await Task.Delay(MinRetryDelay, time, stopping);
+            await Task.Delay(DeliveryBackoff.MinDelay, time, stopping);
             return;
         }
 
@@ -214,14 +228,10 @@ internal sealed class EventWorker(
 
     private async Task ScanUntilIdleAsync(CancellationToken token)
     {
-        while (!IsIdle())
+        while (!IsIdle() && !_backoff.ShouldYield)
         {
-            if (TakeScanRequest())
-            {
-                await ScanAsync(token);
-            }
-
-            await Task.Delay(MinRetryDelay, time, token);
+            TimeSpan pause = TakeScanRequest() ? await ScanAsync(token) : DeliveryBackoff.MinDelay;
+            await Task.Delay(pause, time, token);
         }
     }
 
@@ -233,44 +243,68 @@ internal sealed class EventWorker(
         }
     }
 
-    /// <summary>
-    /// Attempts each key that has events once. It waits whenever a whole batch has failed, and then continues with the
-    /// next keys, so a dead endpoint gets few requests, and every key has its turn.
-    /// </summary>
-    private async Task ScanAsync(CancellationToken token)
+    /// <summary>Attempts the keys that have events, and returns the time until the next scan.</summary>
+    private async Task<TimeSpan> ScanAsync(CancellationToken token)
     {
-        List<string> keys = await Queue.ListKeysAsync(endpoint, after: "", token);
-        while (keys.Count > 0)
+        bool isResumed = _scanAfter.Length > 0;
+        bool isClean = await ScanRemainingKeysAsync(token);
+        if (isResumed && _scanAfter.Length == 0)
         {
-            bool[] successes = await Task.WhenAll(keys.Select(key => TrySendAsync(key, token)));
-            if (!successes.Contains(true))
-            {
-                await BackOffAsync(token);
-            }
-
-            if (keys.Count < BucketEvents.MaxBatch)
-            {
-                return;
-            }
-
-            keys = await Queue.ListKeysAsync(endpoint, after: keys[^1], token);
+            // The keys before the point at which the scan has resumed are due too.
+            isClean = await ScanRemainingKeysAsync(token);
         }
+
+        if (!isClean)
+        {
+            return _backoff.TakeDelay();
+        }
+
+        _backoff.ResetDelay();
+        return DeliveryBackoff.MinDelay;
+    }
+
+    /// <summary>
+    /// Attempts each key after <see cref="_scanAfter"/> once. It stops after a batch that has not reached the endpoint,
+    /// and the next scan resumes there, so a dead endpoint gets few requests, and every key has its turn.
+    /// </summary>
+    /// <returns>Whether no attempt has failed or been rejected.</returns>
+    private async Task<bool> ScanRemainingKeysAsync(CancellationToken token)
+    {
+        bool isClean = true;
+        do
+        {
+            // The survey requests another scan when it finds events in a shard that has become readable again.
+            List<string> keys = await Queue.ListKeysAsync(endpoint, _scanAfter, onShardSkipped: ReportFailure, token);
+            SendResult?[] results = await Task.WhenAll(keys.Select(key => TrySendAsync(key, token)));
+            _scanAfter = keys.Count < BucketEvents.MaxBatch ? "" : keys[^1];
+
+            SendResult[] attempts = [.. results.OfType<SendResult>()];
+            if (attempts.Length > 0 && attempts.All(static result => result == SendResult.Failed))
+            {
+                return false;
+            }
+
+            isClean &= !attempts.Any(NeedsRetry);
+        } while (_scanAfter.Length > 0);
+
+        return isClean;
     }
 
     /// <summary>Sends a batch of a key's events, and arranges for the rest.</summary>
-    /// <returns>False if the attempt has failed, or was left to one that is in progress.</returns>
-    private async Task<bool> TrySendAsync(string key, CancellationToken token)
+    /// <returns>Null if that was left to an attempt that is in progress.</returns>
+    private async Task<SendResult?> TrySendAsync(string key, CancellationToken token)
     {
         if (!TryBeginSending(key))
         {
-            return false;
+            return null;
         }
 
         SendResult result = SendResult.Failed;
         try
         {
             result = await sender.SendAsync(bucket, endpoint, key, token);
-            return result != SendResult.Failed;
+            _backoff.Record(result);
+            return result;
         }
         finally
         {
@@ -294,29 +328,17 @@ internal sealed class EventWorker(
         {
             _sending.Remove(key, out bool wasHintedAgain);
             _lastActiveAt = time.GetTimestamp();
-            if (result == SendResult.Failed)
+            if (NeedsRetry(result))
             {
                 _needsScan = true;
                 return;
             }
 
             // A busy key goes to the end of the hints, so that it cannot starve the others.
-            _retryDelay = MinRetryDelay;
             if (wasHintedAgain || result == SendResult.HasMore)
             {
                 Hint(key);
             }
-        }
-    }
-
-    /// <summary>Waits twice as long as the previous time, unless a delivery has succeeded since.</summary>
-    private Task BackOffAsync(CancellationToken token)
-    {
-        lock (_gate)
-        {
-            TimeSpan delay = _retryDelay;
-            _retryDelay = 2 * delay < MaxRetryDelay ? 2 * delay : MaxRetryDelay;
-            return Task.Delay(delay, time, token);
         }
     }
 }

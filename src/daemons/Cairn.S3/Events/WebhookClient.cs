@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using System.Net.Http.Headers;
 using Cairn.S3.Hosting;
 
@@ -8,41 +9,38 @@ namespace Cairn.S3.Events;
 /// <param name="BearerToken">Empty if it has none.</param>
 internal readonly record struct Webhook(EndpointRecord Endpoint, string BearerToken);
 
+/// <summary>Why an event has not been delivered.</summary>
+/// <param name="IsRejection">Whether the endpoint works, and has refused only this event.</param>
+internal sealed record DeliveryFailure(string Reason, bool IsRejection = false);
+
 /// <summary>
 /// Posts messages to endpoints. It follows no redirect and uses no proxy, so it contacts no other host.
 /// </summary>
 internal sealed class WebhookClient(TimeProvider time) : IDisposable
 {
-    /// <summary>The limit for all buckets together. Each endpoint has its own, so a slow one delays no other.</summary>
-    private const int MaxRequestsPerEndpoint = 64;
-
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>The connection pools, by the CAs that they trust.</summary>
     private readonly ConcurrentDictionary<string, Lazy<HttpMessageInvoker>> _pools = new();
 
-    private readonly ConcurrentDictionary<string, SemaphoreSlim> _slots = new();
-
-    /// <returns>Null if the endpoint has accepted the message, or else the reason for the failure.</returns>
-    public async Task<string?> PostAsync(Webhook webhook, ReadOnlyMemory<byte> message, CancellationToken token)
+    /// <returns>Null if the endpoint has accepted the message.</returns>
+    public async Task<DeliveryFailure?> PostAsync(
+        Webhook webhook,
+        ReadOnlyMemory<byte> message,
+        CancellationToken token
+    )
     {
-        SemaphoreSlim slots = _slots.GetOrAdd(webhook.Endpoint.Name, static _ => new(MaxRequestsPerEndpoint));
-        await slots.WaitAsync(token);
         try
         {
             return await SendAsync(webhook, message, token);
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
-            return $"it did not respond within {RequestTimeout.TotalSeconds} seconds";
+            return new DeliveryFailure($"it did not respond within {RequestTimeout.TotalSeconds} seconds");
         }
         catch (HttpRequestException e)
         {
-            return e.GetBaseException().Message;
-        }
-        finally
-        {
-            slots.Release();
+            return new DeliveryFailure(e.GetBaseException().Message);
         }
     }
 
@@ -71,7 +69,21 @@ internal sealed class WebhookClient(TimeProvider time) : IDisposable
         return new HttpMessageInvoker(handler);
     }
 
-    private async Task<string?> SendAsync(Webhook webhook, ReadOnlyMemory<byte> message, CancellationToken token)
+    /// <summary>Whether a status says that the endpoint accepts nothing from this gateway at present.</summary>
+    private static bool IsUnavailable(HttpStatusCode status) =>
+        status
+            is HttpStatusCode.Unauthorized
+                or HttpStatusCode.Forbidden
+                or HttpStatusCode.TooManyRequests
+                or HttpStatusCode.BadGateway
+                or HttpStatusCode.ServiceUnavailable
+                or HttpStatusCode.GatewayTimeout;
+
+    private async Task<DeliveryFailure?> SendAsync(
+        Webhook webhook,
+        ReadOnlyMemory<byte> message,
+        CancellationToken token
+    )
     {
         using HttpRequestMessage request = new(HttpMethod.Post, webhook.Endpoint.Url);
         request.Content = new ReadOnlyMemoryContent(message);
@@ -90,6 +102,12 @@ internal sealed class WebhookClient(TimeProvider time) : IDisposable
 
         // The body of the response is not read, so its size does not matter.
         using HttpResponseMessage response = await pool.Value.SendAsync(request, either.Token);
-        return response.IsSuccessStatusCode ? null : $"it responded with status {(int)response.StatusCode}";
+        if (response.IsSuccessStatusCode)
+        {
+            return null;
+        }
+
+        HttpStatusCode status = response.StatusCode;
+        return new DeliveryFailure($"it responded with status {(int)status}", IsRejection: !IsUnavailable(status));
     }
 }

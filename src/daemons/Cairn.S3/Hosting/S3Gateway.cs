@@ -276,7 +276,8 @@ internal sealed class S3Gateway(
     /// </summary>
     private void ReportFailure(Exception cause, S3Exception failure, string requestId)
     {
-        if (cause is NoSpaceException)
+        // The quota of one pool must not shorten the garbage delay for the users of all others.
+        if (cause is NoSpaceException { Status: CairnStatus.NoSpace })
         {
             store.Shortage.Report();
         }

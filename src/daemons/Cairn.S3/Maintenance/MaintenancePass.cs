@@ -88,9 +88,9 @@ internal sealed class MaintenancePass(
         return cursor;
     }
 
-    /// <summary>Whether the same slice is likely to succeed later.</summary>
+    /// <summary>Whether the same slice is likely to succeed later. Only other slices can free space.</summary>
     private static bool IsOutage(Exception failure) =>
-        failure is CairnException { IsTransient: true, Status: not CairnStatus.IoError };
+        failure is CairnException { IsTransient: true, Status: not CairnStatus.IoError } and not NoSpaceException;
 
     private async Task RunRoundsAsync(CancellationToken token)
     {

@@ -40,9 +40,18 @@ public readonly struct BucketEvents(Bucket bucket)
 
     /// <summary>Lists the next keys that have events for an endpoint, up to <see cref="MaxBatch"/>.</summary>
     /// <param name="after">The key to start after, or empty.</param>
-    public async Task<List<string>> ListKeysAsync(string endpoint, string after, CancellationToken token)
+    /// <param name="onShardSkipped">If not null, unreadable shards are skipped, and this receives the failures.</param>
+    public async Task<List<string>> ListKeysAsync(
+        string endpoint,
+        string after,
+        Action<Exception>? onShardSkipped,
+        CancellationToken token
+    )
     {
-        IndexCursor cursor = new(Map, [Space.Event], prefix: "", IndexNames.After(after), MaxBatch);
+        IndexCursor cursor = new(Map, [Space.Event], prefix: "", IndexNames.After(after), MaxBatch)
+        {
+            OnShardSkipped = onShardSkipped,
+        };
         List<string> keys = [];
         while (keys.Count < MaxBatch && await cursor.NextAsync(token) is IndexItem item)
         {
@@ -61,10 +70,21 @@ public readonly struct BucketEvents(Bucket bucket)
     }
 
     /// <summary>Counts the events by endpoint. That reads all of them, and takes a read for each shard.</summary>
-    public async Task<Dictionary<string, EventBacklog>> CountAsync(CancellationToken token)
+    public Task<Dictionary<string, EventBacklog>> CountAsync(CancellationToken token) =>
+        CountAsync(onShardSkipped: null, token);
+
+    /// <inheritdoc cref="CountAsync(CancellationToken)"/>
+    /// <param name="onShardSkipped">If not null, unreadable shards are skipped, and this receives the failures.</param>
+    public async Task<Dictionary<string, EventBacklog>> CountAsync(
+        Action<Exception>? onShardSkipped,
+        CancellationToken token
+    )
     {
         Dictionary<string, EventBacklog> backlogs = [];
-        IndexCursor cursor = new(Map, [Space.Event], prefix: "", after: "", PageEntries);
+        IndexCursor cursor = new(Map, [Space.Event], prefix: "", after: "", PageEntries)
+        {
+            OnShardSkipped = onShardSkipped,
+        };
         while (await cursor.NextAsync(token) is IndexItem item)
         {
             QueuedEvent queued = QueuedEvent.From(item);

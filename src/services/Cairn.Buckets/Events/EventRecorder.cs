@@ -5,12 +5,21 @@ namespace Cairn.Buckets.Events;
 /// <summary>Adds the events of a write to its transaction, so that either both are committed or neither is.</summary>
 /// <remarks>
 /// A write whose event would exceed the backlog's limit is refused. Permanent deletions and lifecycle rules are exempt,
-/// so that a bucket with a dead endpoint can be emptied. Their events are limited by the number of versions.
+/// so that a bucket with a dead endpoint can be emptied. Their events are limited by the number of versions, because a
+/// new version is refused if the backlog that its removal would join is at the limit.
 /// </remarks>
 internal readonly struct EventRecorder(Bucket bucket)
 {
     /// <summary>What AWS reports as the user and the address of a lifecycle rule.</summary>
     private const string LifecyclePrincipal = "s3.amazonaws.com";
+
+    /// <summary>The events that are recorded whatever the backlog.</summary>
+    private static readonly string[] ExemptEvents =
+    [
+        EventNames.Deleted,
+        EventNames.Expired,
+        EventNames.ExpiredWithMarker,
+    ];
 
     private bool HasRules => bucket.Record.Notifications.Count > 0;
 
@@ -18,17 +27,25 @@ internal readonly struct EventRecorder(Bucket bucket)
     public string[] AddCounterName(string key, string[] entryNames) =>
         HasRules ? [.. entryNames, EventBatch.GetCounterName(key)] : entryNames;
 
-    /// <summary>Refuses an upload before its data is received, if <see cref="RecordChange"/> would refuse it.</summary>
-    public void RequireRoomForChange(string key)
+    /// <summary>Throws if the backlogs have no room for the creation of a version, or for its later removal.</summary>
+    public void RequireRoomForCreation(string key)
     {
         EventRecord? record = DescribeRequest();
         if (record is not null)
         {
             RequireRoom(key, record.Name);
+            RequireRoomForRemoval(key);
         }
     }
 
-    /// <summary>Records that the request has created a version, or has changed its attributes.</summary>
+    /// <summary>Records that the request has created a version.</summary>
+    public void RecordCreation(KeyTransaction entries, ObjectRecord version)
+    {
+        RequireRoomForCreation(entries.Key);
+        RecordChange(entries, version);
+    }
+
+    /// <summary>Records that the request has written the attributes of a version.</summary>
     public void RecordChange(KeyTransaction entries, ObjectRecord version)
     {
         EventRecord? record = DescribeRequest();
@@ -56,6 +73,7 @@ internal readonly struct EventRecorder(Bucket bucket)
         if (eventName == EventNames.DeletedWithMarker)
         {
             RequireRoom(entries.Key, eventName);
+            RequireRoomForRemoval(entries.Key);
         }
 
         record.Name = eventName;
@@ -86,6 +104,14 @@ internal readonly struct EventRecorder(Bucket bucket)
 
     private IEnumerable<NotificationRule> FindRules(string key, string eventName) =>
         bucket.Record.Notifications.Where(rule => NotificationRules.Matches(rule, eventName, key));
+
+    private void RequireRoomForRemoval(string key)
+    {
+        foreach (string eventName in ExemptEvents)
+        {
+            RequireRoom(key, eventName);
+        }
+    }
 
     private void RequireRoom(string key, string eventName)
     {

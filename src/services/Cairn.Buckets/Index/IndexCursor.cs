@@ -63,6 +63,15 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     /// <summary>The number of entries that the caller has taken since the last read.</summary>
     private int _takenSinceRead;
 
+    /// <summary>Whether a read ahead has failed. Each further one would wait for the same shard.</summary>
+    private bool _hasLookAheadFailed;
+
+    /// <summary>
+    /// If set, a shard that is unavailable or damaged is skipped, and this receives the failure. That needs the root's
+    /// hints, so a failure of the root is still thrown.
+    /// </summary>
+    public Action<Exception>? OnShardSkipped { get; init; }
+
     /// <inheritdoc cref="ListingQuery.OnShardRead"/>
     public Action<string>? OnShardRead { get; init; }
 
@@ -75,8 +84,11 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         while (_unreturned.Count == 0 && _nextKey is not null)
         {
             OnShardRead?.Invoke(_nextKey);
-            IndexShard shard = await map.ReadAsync(_nextKey, read => AddPageReads(read, _batchSize), token);
-            EnqueueAndAdvance(shard);
+            IndexShard? shard = await ReadOrSkipAsync(_nextKey, token);
+            if (shard is null)
+            {
+                continue;
+            }
 
             // High is the key at which the next shard starts.
             bool hasMovedToNextShard = _nextKey == shard.Header.High;
@@ -87,7 +99,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             }
 
             // Two empty shards suggest a long run of them, which is faster to skip with concurrent reads.
-            if (wasEmpty && emptyShards > 1)
+            if (wasEmpty && emptyShards > 1 && !_hasLookAheadFailed)
             {
                 await SkipEmptyShardsAsync(shard, token);
             }
@@ -118,6 +130,27 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     /// <summary>Returns whether a shard that has been read is active, and has no entries for this cursor.</summary>
     private static bool IsEmptyAndActive(IndexShard shard) =>
         shard.IsActive && shard.Steps.All(static step => step.Entries.Count == 0);
+
+    private bool CanSkip(Exception failure) =>
+        OnShardSkipped is not null
+        && failure is (CairnException { IsTransient: true } or InvalidProtocolBufferException);
+
+    /// <summary>Queues the next entries of a key's shard, and returns that shard, or null if it is skipped.</summary>
+    private async Task<IndexShard?> ReadOrSkipAsync(string key, CancellationToken token)
+    {
+        try
+        {
+            IndexShard shard = await map.ReadAsync(key, read => AddPageReads(read, _batchSize), token);
+            EnqueueAndAdvance(shard);
+            return shard;
+        }
+        catch (Exception e) when (CanSkip(e))
+        {
+            _nextKey = await map.FindNextHintedKeyAsync(key, token);
+            OnShardSkipped?.Invoke(e);
+            return null;
+        }
+    }
 
     /// <summary>Adds a step for each space, which reads the next page of that space.</summary>
     private void AddPageReads(ObjectOperation read, int count)
@@ -237,7 +270,17 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     {
         string[] ids = await map.GetHintsAsync(last.Header.Low, LookAhead, token);
         var reads = ids.Select(id => map.TryReadAsync(id, read => AddPageReads(read, count: 1), token));
-        IndexShard?[] shards = await Task.WhenAll(reads);
+        IndexShard?[] shards;
+        try
+        {
+            shards = await Task.WhenAll(reads);
+        }
+        catch (Exception e) when (CanSkip(e))
+        {
+            // The shards are then read one by one, so that only the one that has failed is skipped.
+            _hasLookAheadFailed = true;
+            return;
+        }
 
         foreach (IndexShard? shard in shards)
         {

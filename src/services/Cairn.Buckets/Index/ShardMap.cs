@@ -260,6 +260,14 @@ internal sealed class ShardMap(
         return [.. root.Steps[0].Entries.Select(static hint => ParseHint(hint.Value).Id)];
     }
 
+    /// <summary>Returns where the first hinted shard after a key starts, or null if there is none.</summary>
+    public async Task<string?> FindNextHintedKeyAsync(string key, CancellationToken token)
+    {
+        OmapQuery query = new() { Prefix = HintSpace, After = HintSpace + key };
+        IndexShard root = await ReadRootAsync(read => read.GetOmapRange(query, max: 1), token);
+        return root.Steps[0].Entries is [var hint] ? hint.Key[HintSpace.Length..] : null;
+    }
+
     /// <summary>Returns the name of a shard's object.</summary>
     public string GetName(string id) => id == RootId ? $"index.{bucketId}" : $"index.{bucketId}.{id}";
 

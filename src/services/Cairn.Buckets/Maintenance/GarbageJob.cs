@@ -32,11 +32,12 @@ public sealed class GarbageJob(
     private long _collectedEntries;
     private long _collectedBytes;
 
-    /// <summary>Why an entry could not be collected. That is reported after the other entries have been.</summary>
-    private CairnException? _firstFailure;
+    /// <summary>Why an entry or a shard was skipped. That is reported after the rest has been collected.</summary>
+    private Exception? _firstFailure;
 
     /// <inheritdoc/>
-    public bool IsDue => target.IsRemoved || _survey.DueEntries > 0 || _survey.HasFinishedUploads;
+    public bool IsDue =>
+        target.IsRemoved || _survey.DueEntries > 0 || _survey.HasFinishedUploads || _survey.Failure is not null;
 
     /// <inheritdoc/>
     public MaintenanceBacklog Backlog
@@ -91,6 +92,13 @@ public sealed class GarbageJob(
         }
     }
 
+    /// <summary>
+    /// Whether a failure may concern only one entry: its data is damaged or unavailable, or its key is frozen by a
+    /// split that a full cluster has no space to finish.
+    /// </summary>
+    private static bool CanSkipEntry(CairnException failure) =>
+        failure is NoSpaceException || failure.Status is CairnStatus.IoError or CairnStatus.TimedOut;
+
     private Task<bool> RunStageAsync(CancellationToken token) =>
         Position.Stage switch
         {
@@ -100,7 +108,16 @@ public sealed class GarbageJob(
         };
 
     private Task<IndexSlice> ReadSliceAsync(Space space, CancellationToken token) =>
-        IndexSlice.ReadAsync(_bucket, [space], Position.After, maintenance.Store.Options.SliceEntries, token);
+        IndexSlice.ReadAsync(
+            _bucket,
+            [space],
+            Position.After,
+            maintenance.Store.Options.SliceEntries,
+            NoteFailure,
+            token
+        );
+
+    private void NoteFailure(Exception failure) => _firstFailure ??= failure;
 
     private void MovePast(IndexSlice slice, MaintenanceStage nextStage)
     {
@@ -119,6 +136,17 @@ public sealed class GarbageJob(
                 return false;
             }
 
+            await CleanUpUploadAsync(item, token);
+        }
+
+        MovePast(slice, MaintenanceStage.Garbage);
+        return true;
+    }
+
+    private async Task CleanUpUploadAsync(IndexItem item, CancellationToken token)
+    {
+        try
+        {
             if (item.Entry.Upload is { IsFinished: true })
             {
                 await _bucket.Uploads.CleanUpAsync(item.Key, id: item.Suffix, token);
@@ -128,9 +156,10 @@ public sealed class GarbageJob(
                 await _bucket.Uploads.AbortIfOpenAsync(item.Key, id: item.Suffix, token);
             }
         }
-
-        MovePast(slice, MaintenanceStage.Garbage);
-        return true;
+        catch (CairnException e) when (CanSkipEntry(e))
+        {
+            NoteFailure(e);
+        }
     }
 
     private async Task<bool> CollectGarbageAsync(CancellationToken token)
@@ -148,6 +177,7 @@ public sealed class GarbageJob(
 
         if (slice.Next is null && _firstFailure is not null)
         {
+            // With this status, the next job starts at the beginning, and so returns to what this one has skipped.
             throw new CairnException(CairnStatus.IoError, _firstFailure.Message, _firstFailure);
         }
 
@@ -158,7 +188,7 @@ public sealed class GarbageJob(
     private bool IsDueGarbage(IndexItem item) =>
         item.Entry.Garbage is not null && maintenance.IsDue(item.Entry.Garbage, nowMs);
 
-    /// <summary>Collects one entry. If its data is damaged or unavailable, the other entries are still collected.</summary>
+    /// <summary>Collects one entry, or notes why it cannot.</summary>
     private async Task CollectAsync(IndexItem item, CancellationToken token)
     {
         GarbageRecord garbage = item.Entry.Garbage;
@@ -167,9 +197,9 @@ public sealed class GarbageJob(
         {
             isCollected = await BucketMaintenance.CollectAsync(_bucket, item.Key, item.Suffix, garbage, token);
         }
-        catch (CairnException e) when (e.Status is CairnStatus.IoError or CairnStatus.TimedOut)
+        catch (CairnException e) when (CanSkipEntry(e))
         {
-            _firstFailure ??= e;
+            NoteFailure(e);
             return;
         }
 

@@ -26,6 +26,9 @@ public sealed class GarbageSurvey(BucketMaintenance maintenance, MaintainedBucke
     /// <summary>Whether an upload has been completed or aborted, but its parts have not been cleaned up.</summary>
     public bool HasFinishedUploads { get; private set; }
 
+    /// <summary>Why a shard of the index is missing from the counts, or null if none is.</summary>
+    public Exception? Failure { get; private set; }
+
     /// <returns>Whether the survey needs another slice.</returns>
     public async Task<bool> ReadSliceAsync(CancellationToken token)
     {
@@ -33,7 +36,8 @@ public sealed class GarbageSurvey(BucketMaintenance maintenance, MaintainedBucke
         try
         {
             int maxEntries = SliceFactor * maintenance.Store.Options.SliceEntries;
-            slice = await IndexSlice.ReadAsync(_bucket, [Space.Garbage, Space.Upload], _after, maxEntries, token);
+            Space[] spaces = [Space.Garbage, Space.Upload];
+            slice = await IndexSlice.ReadAsync(_bucket, spaces, _after, maxEntries, e => Failure ??= e, token);
         }
         catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket && target.IsRemoved)
         {

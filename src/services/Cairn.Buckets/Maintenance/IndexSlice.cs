@@ -8,15 +8,20 @@ internal sealed record IndexSlice(List<IndexItem> Items, string? Next)
 {
     /// <summary>Reads the entries of some spaces. The entries of the other spaces cost nothing.</summary>
     /// <param name="after">The position to start after, or empty for the beginning.</param>
+    /// <param name="onShardSkipped">See <see cref="IndexCursor.OnShardSkipped"/>.</param>
     public static async Task<IndexSlice> ReadAsync(
         Bucket bucket,
         Space[] spaces,
         string after,
         int maxEntries,
+        Action<Exception>? onShardSkipped,
         CancellationToken token
     )
     {
-        IndexCursor cursor = new(bucket.Index.Map, spaces, prefix: "", after, maxEntries);
+        IndexCursor cursor = new(bucket.Index.Map, spaces, prefix: "", after, maxEntries)
+        {
+            OnShardSkipped = onShardSkipped,
+        };
         List<IndexItem> items = [];
         while (items.Count < maxEntries)
         {

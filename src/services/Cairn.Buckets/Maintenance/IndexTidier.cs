@@ -82,7 +82,14 @@ public sealed class IndexTidier
     private async Task<bool> TrimChangesAsync(CancellationToken token)
     {
         Space[] spaces = [Space.Change, Space.Event];
-        IndexSlice slice = await IndexSlice.ReadAsync(_bucket, spaces, Position.After, SliceEntries, token);
+        IndexSlice slice = await IndexSlice.ReadAsync(
+            _bucket,
+            spaces,
+            Position.After,
+            SliceEntries,
+            onShardSkipped: null,
+            token
+        );
         foreach (IndexItem item in slice.Items)
         {
             if (_maintenance.IsSuspended)
