@@ -28,6 +28,7 @@ public sealed class BucketRecoveryTests
 
         TestBucket photos = await CreatePhotosAsync(lost, client);
         TestBucket scratch = await TestBucket.CreateAsync(client, "scratch", Versioning.Unversioned);
+        await CreateIdentitiesAsync(lost);
         await lost.CairnAsync("backup", "target", "add", "local", target, "--key-file", keyFile);
         await lost.CairnAsync("backup", "policy", "add", "all", "local", "yearly=1", "--from", "s3://");
         await lost.CairnAsync("backup", "setup");
@@ -50,6 +51,7 @@ public sealed class BucketRecoveryTests
         TestBucket restored = await TestBucket.OpenAsync(freshClient, "photos");
         Assert.Equal(await photos.DescribeAsync(), await restored.DescribeAsync());
         Assert.Equal(await lost.CairnAsync("s3", "user", "ls"), await fresh.CairnAsync("s3", "user", "ls"));
+        Assert.Equal(await lost.CairnAsync("s3", "review"), await fresh.CairnAsync("s3", "review"));
         Assert.Equal(await lost.CairnAsync("backup", "policy", "ls"), await fresh.CairnAsync("backup", "policy", "ls"));
         await fresh.CairnAsync("secret", "check");
         await fresh.CairnAsync("s3", "setup");
@@ -145,6 +147,23 @@ public sealed class BucketRecoveryTests
 
         CliResult withoutKey = await cluster.TryCairnAsync("backup", "restore", "local", id, "--bucket", "unreadable");
         Assert.Contains("CANNOT BE READ", withoutKey.Error);
+    }
+
+    private static async Task CreateIdentitiesAsync(InProcessCluster cluster)
+    {
+        string[] commands =
+        [
+            """policy create deny --document {"Statement":{"Effect":"Deny","Action":"s3:PutObject","Resource":"*"}}""",
+            "group create staff --attach deny",
+            "group add-user staff alice",
+            "key create alice --bucket photos --read-only --expires 30d",
+            "provider add https://id.example.com --audience cairn",
+            "role create ci --trust-provider id.example.com --subject job --attach deny",
+        ];
+        foreach (string command in commands)
+        {
+            await cluster.CairnAsync(["s3", .. command.Split(' ')]);
+        }
     }
 
     /// <summary>Returns the ID in the output of 'cairn backup create'.</summary>

@@ -35,6 +35,10 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
         "osd-set",
         "osd-unset",
         "pool-create",
+        "s3-group-create",
+        "s3-policy-create",
+        "s3-provider-add",
+        "s3-role-create",
         "s3-user-create",
         "scrub",
         "volume-create",
@@ -134,7 +138,23 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
 
             "s3-user-rm" or "s3-user-suspend" or "s3-user-resume" => ForS3User(action),
             "s3-key-create" or "s3-quota-user" => ForS3User(action),
-            "s3-key-rm" => ForS3Key(action),
+            "s3-key-rm" or "s3-key-disable" or "s3-key-enable" => ForS3Key(action),
+            "s3-policy-rm" => ForS3Entity("policy", action, $"--document {ConsoleFixture.Policy}"),
+            "s3-policy-set" => ForS3Entity(
+                "policy",
+                action,
+                $"--document {ConsoleFixture.Policy}",
+                $", 'document': {JsonSerializer.Serialize(ConsoleFixture.Policy)}"
+            ),
+            "s3-policy-attach" or "s3-policy-detach" => ForS3Holder(action, "identity", "'policy': 'readonly'"),
+            "s3-group-add-user" or "s3-group-rm-user" => ForS3Holder(action, "user", "'group': 'staff'"),
+            "s3-group-rm" => ForS3Entity("group", action, "--attach readonly"),
+            "s3-role-rm" or "s3-role-revoke-sessions" => ForS3Entity("role", action, "--trust-user alice --reuse-name"),
+            "s3-provider-rm" => new Scenario(
+                "{'provider': 'reused.example.com'}",
+                Cli("s3 provider add https://reused.example.com --audience a"),
+                Cli("s3 provider rm reused.example.com")
+            ),
             "s3-quota-bucket" or "s3-bucket-empty" or "s3-bucket-rm" => ForBucket(action),
             "s3-bucket-transfer" => ForBucket(action, ", 'user': 'alice'"),
             _ => throw new InvalidOperationException($"add a scenario for the new action {action}"),
@@ -195,6 +215,18 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
             $"{{'user': '{name}'}}",
             () => _admin.S3.CreateUserAsync(name, reuseName: true),
             () => _admin.S3.RemoveUserAsync(name)
+        );
+
+    /// <summary>Returns a scenario for a policy, a group or a role.</summary>
+    private Scenario ForS3Entity(string kind, string name, string options, string more = "") =>
+        new($"{{'{kind}': '{name}'{more}}}", Cli($"s3 {kind} create {name} {options}"), Cli($"s3 {kind} rm {name}"));
+
+    /// <summary>Returns a scenario for a user who has a policy and a group.</summary>
+    private Scenario ForS3Holder(string name, string field, string more) =>
+        new(
+            $"{{'{field}': '{name}', {more}}}",
+            Cli($"s3 user create {name} --no-key --reuse-name --attach readonly --group staff"),
+            Cli($"s3 user rm {name}")
         );
 
     private Scenario ForS3Key(string key) =>

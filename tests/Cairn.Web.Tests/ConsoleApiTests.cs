@@ -125,6 +125,9 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
         await Cluster.CairnAsync("volume", "create", "vms/old", "1MiB");
         await Cluster.CairnAsync("volume", "rm", "vms/old");
         await Cluster.CairnAsync("backup", "policy", "add", "p", "nas", "daily=1", "--from", "vms/db");
+        await Cluster.CairnAsync("s3", "policy", "create", "p", "--document", ConsoleFixture.Policy);
+        await Cluster.CairnAsync("s3", "role", "create", "ci", "--trust-user", "alice");
+        await Cluster.CairnAsync("s3", "provider", "add", "https://id.example.com", "--audience", "cairn");
         using ApiClient admin = await Console.LogInAsync(),
             viewer = await Console.LogInAsync("--user", "client.web-viewer");
         Dictionary<string, string> values = new()
@@ -154,6 +157,13 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             ["user"] = "alice",
             ["key"] = fixture.AccessKey,
             ["bucket"] = "photos",
+            ["document"] = ConsoleFixture.Policy,
+            ["identity"] = "user/alice",
+            ["group"] = "staff",
+            ["role"] = "ci",
+            ["issuer"] = "https://other.example.com",
+            ["audience"] = "cairn",
+            ["provider"] = "id.example.com",
         };
         await using CairnAdmin cluster = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.admin"));
         OperationInfo drain = await cluster.Operations.DrainAsync(["osd.3"]);
@@ -206,6 +216,8 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             string query in new[]
             {
                 "s3",
+                "s3-rights",
+                "s3-identity?name=alice",
                 "objects?bucket=photos",
                 "bucket?name=photos",
                 "backups",
@@ -219,7 +231,15 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             (await admin.GetAsync(query)).Expect(OK);
             (await owner.GetAsync(query)).Expect(Forbidden);
             (await viewer.GetAsync(query)).Expect(
-                query is "s3" or "objects?bucket=photos" or "bucket?name=photos" or "backups" ? Forbidden : OK
+                query
+                    is "s3"
+                        or "s3-rights"
+                        or "s3-identity?name=alice"
+                        or "objects?bucket=photos"
+                        or "bucket?name=photos"
+                        or "backups"
+                    ? Forbidden
+                    : OK
             );
         }
 

@@ -15,6 +15,9 @@ public sealed class ConsoleCollection : ICollectionFixture<ConsoleFixture>;
 /// <summary>A cluster with a console, and with something for each action to apply to.</summary>
 public sealed class ConsoleFixture : IAsyncLifetime
 {
+    /// <summary>An S3 policy without spaces, which is one word of a command line.</summary>
+    public const string Policy = """{"Statement":{"Effect":"Deny","Action":"s3:PutObject","Resource":"*"}}""";
+
     internal InProcessCluster Cluster { get; private set; } = null!;
 
     internal InProcessConsole Console { get; private set; } = null!;
@@ -83,6 +86,7 @@ public sealed class ConsoleFixture : IAsyncLifetime
         await Cluster.CairnAsync("s3", "setup");
         string user = await Cluster.CairnAsync("s3", "user", "create", "alice", "--format", "json");
         AccessKey = (string)JsonNode.Parse(user)!["access_key"]!;
+        await Cluster.CairnAsync("s3", "group", "create", "staff");
 
         await using CairnClient client = await Cluster.ConnectAsync();
         BucketStore store = await BucketStore.OpenAsync(client, new(), default);

@@ -104,6 +104,18 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>The users, keys, quotas and buckets of the S3 gateway.</summary>
     public S3Admin S3 => new(_connection);
 
+    /// <summary>The access keys of S3 users, with their restrictions.</summary>
+    public S3KeyAdmin S3Keys => new(S3);
+
+    /// <summary>The rights of S3 users, groups and roles.</summary>
+    public S3IdentityAdmin S3Identities => new(S3);
+
+    /// <summary>The stored policies of S3.</summary>
+    public S3PolicyAdmin S3Policies => new(S3);
+
+    /// <summary>The OpenID Connect providers of S3.</summary>
+    public S3ProviderAdmin S3Providers => new(S3);
+
     /// <summary>The garbage of S3 buckets.</summary>
     public S3GarbageAdmin S3Garbage => new(S3);
 

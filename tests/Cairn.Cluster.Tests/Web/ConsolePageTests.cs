@@ -31,6 +31,7 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         "volumes/vms%2Fdb",
         "backups",
         "s3",
+        "s3/_identity/user%2Falice",
         "s3/photos",
         "pgs",
         "operations",
@@ -204,7 +205,10 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.RunAsync("s3-quota-user", "max-size=1GiB");
         await browser.RunAsync("s3-user-suspend");
         await browser.RunAsync("s3-user-resume");
+        await ChangeS3RightsAsync(browser);
         await browser.SelectAsync("keys", key);
+        await browser.RunAsync("s3-key-disable");
+        await browser.RunAsync("s3-key-enable");
         await browser.RunAsync("s3-key-rm");
         Assert.DoesNotContain(key, await Cluster.CairnAsync("s3", "user", "ls"));
         await browser.RunAsync("s3-user-rm");
@@ -218,6 +222,33 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         Assert.Contains("that carol has in the bucket", await browser.RunAsync("s3-bucket-empty"));
         await browser.RunAsync("s3-bucket-rm");
         Assert.DoesNotContain("scratch", await Cluster.CairnAsync("s3", "buckets"));
+    }
+
+    /// <summary>Creates and removes each kind of right. The user bob must be selected.</summary>
+    private static async Task ChangeS3RightsAsync(ConsoleBrowser browser)
+    {
+        const string Document = """document={"Statement": {"Effect": "Deny", "Action": "s3:*", "Resource": "*"}}""";
+        await browser.RunAsync("s3-policy-create", "policy=nothing", Document);
+        Assert.Contains("+ policy nothing", await browser.RunAsync("s3-policy-attach", "policy=nothing"));
+        await browser.RunAsync("s3-policy-detach", "policy=nothing");
+        await browser.SelectAsync("policies", "nothing");
+        await browser.RunAsync("s3-policy-set");
+        await browser.RunAsync("s3-policy-rm");
+
+        await browser.RunAsync("s3-group-create", "group=staff");
+        await browser.RunAsync("s3-group-add-user", "group=staff");
+        await browser.RunAsync("s3-group-rm-user", "group=staff");
+        await browser.SelectAsync("groups", "staff");
+        await browser.RunAsync("s3-group-rm");
+
+        await browser.RunAsync("s3-role-create", "trust-user=bob", "role=ci");
+        await browser.SelectAsync("roles", "ci");
+        await browser.RunAsync("s3-role-revoke-sessions");
+        await browser.RunAsync("s3-role-rm");
+
+        await browser.RunAsync("s3-provider-add", "issuer=https://id.example.com", "audience=cairn");
+        await browser.SelectAsync("providers", "id.example.com");
+        await browser.RunAsync("s3-provider-rm");
     }
 
     private async Task ChangeSettingsAsync(ConsoleBrowser browser)

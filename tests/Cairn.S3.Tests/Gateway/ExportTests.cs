@@ -233,7 +233,11 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         );
         await store.Users.RemoveAsync(Name, default);
 
-        Assert.Equal(description, exported);
+        // The description has the format of release 0.1, which is exported in the present one.
+        Assert.Equal(description.Settings, exported.Settings);
+        KeyDescription key = Assert.Single(exported.AccessKeys);
+        Assert.Equal(description.Keys[0], new Pair { Name = key.Name, Value = key.Secret });
+        Assert.Empty(exported.OmittedKeys);
     }
 
     private static Task<ObjectRecord> WriteAsync(Bucket bucket, string key) =>

@@ -72,6 +72,7 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
     public async Task After_the_lockout_neither_stolen_nor_planted_credentials_nor_public_access_work()
     {
         BucketRecord bucket = await PlantAsync();
+        await PlantIdentitiesAsync();
         await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
         await Assert.ThrowsAnyAsync<CairnException>(() => _store.Catalog.ConfigureAsync(static _ => { }, default));
 
@@ -85,7 +86,21 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
         CliResult check = await _cluster.TryCairnAsync("secret", "check");
         Assert.Contains("bucket photos", check.Output, StringComparison.Ordinal);
         Assert.True(await IsLockoutReportedAsync());
-        ErrorAssert.Mentions(await _cluster.CairnAsync("s3", "review"), "owned by alice", "arn:aws:s3:::photos/*");
+        string review = await _cluster.CairnAsync("s3", "review");
+        ErrorAssert.Mentions(
+            review,
+            "owned by alice",
+            "arn:aws:s3:::photos/*",
+            "member alice",
+            "policy IAMFullAccess",
+            "role backdoor"
+        );
+        Assert.DoesNotContain(
+            "evil.example.com",
+            await _cluster.CairnAsync("s3", "provider", "ls"),
+            StringComparison.Ordinal
+        );
+        ErrorAssert.Mentions(await _cluster.CairnAsync("s3", "group", "show", "planted"), "member alice");
 
         await _cluster.CairnAsync("s3", "approve", "photos", "--reset");
         await _cluster.CairnAsync("secret", "check");
@@ -285,5 +300,22 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
     {
         CliResult health = await _cluster.TryCairnAsync("health", "detail");
         return health.Output.Contains("SERVICE_LOCKED_OUT", StringComparison.Ordinal);
+    }
+
+    /// <summary>Adds a provider, a role that trusts it, and a membership that the index of members lacks.</summary>
+    private async Task PlantIdentitiesAsync()
+    {
+        IdentityStore identities = _store.Identities;
+        await identities.Providers.AddAsync(
+            new() { Issuer = "https://evil.example.com", Audiences = { "a" } },
+            default
+        );
+        string trust = TrustPolicies.Create([], "evil.example.com", ["thief"]);
+        await identities.Roles.CreateAsync(new() { Name = "backdoor", TrustPolicy = trust }, reuseName: false, default);
+
+        IdentityPolicies policies = new() { Attached = { "IAMFullAccess" } };
+        await identities.Groups.CreateAsync(new() { Name = "planted", Policies = policies }, default);
+        await identities.Groups.AddMemberAsync("planted", "alice", default);
+        await _store.Pool.RemoveOmapKeysAsync("catalog", ["link/group/planted/user/alice"]);
     }
 }

@@ -110,13 +110,14 @@ public sealed class S3Admin
 
     /// <summary>
     /// Locks out a thief of the gateways' key: revokes their certificates, replaces the service key, removes all access
-    /// keys, and suspends every bucket until it is approved. New objects get a new key for SSE-S3. If this fails, it
-    /// must be repeated.
+    /// keys and identity providers, and suspends every bucket until it is approved. New objects get a new key for SSE-S3.
+    /// If this fails, it must be repeated.
     /// </summary>
     /// <param name="confirm">Confirms that all S3 requests fail until then.</param>
     public async Task<CommandOutcome> RevokeAsync(bool confirm, CancellationToken cancellationToken = default)
     {
-        const string Consequence = "remove all access keys and suspend every bucket until you approve it";
+        const string Consequence =
+            "remove all access keys and identity providers, and suspend every bucket until you approve it";
         CommandOutcome outcome = await ServiceLockout.RunAsync(
             _monitors,
             ServiceKeyOwner.S3,
@@ -130,7 +131,8 @@ public sealed class S3Admin
         {
             Message =
                 $"{outcome.Message}; removed {removed}; "
-                + "run 'cairn s3 review' for the suspended buckets, and 'cairn s3 key create USER' for each user; "
+                + "run 'cairn s3 review' for the suspended buckets and all rights, "
+                + "and only then 'cairn s3 key create USER' for each user; "
                 + "check 'cairn s3 settings show' too",
         };
 
@@ -139,10 +141,20 @@ public sealed class S3Admin
             int invalidCount = await store.Catalog.RemoveInvalidAsync(cancellationToken);
             await store.Catalog.ConfigureAsync(static settings => settings.MasterKey = "", cancellationToken);
             int keyCount = await store.Users.RemoveRevokedKeysAsync(cancellationToken);
+            int providerCount = await store.Identities.Providers.RemoveRevokedAsync(cancellationToken);
+            await store.Identities.RebuildIndexAsync(cancellationToken);
 
-            string keys = $"{keyCount} access key(s)";
+            string providers = providerCount == 0 ? "" : $", {providerCount} identity provider(s)";
+            string keys = $"{keyCount} access key(s){providers}";
             return invalidCount == 0 ? keys : $"{keys} and {invalidCount} invalid record(s) of the catalog";
         }
+    }
+
+    /// <summary>Describes the suspended buckets, and all users, groups, roles and policies, which a thief can plant.</summary>
+    public async Task<S3Review> ReviewAsync(CancellationToken cancellationToken = default)
+    {
+        IReadOnlyList<S3BucketSettings> buckets = await ListSuspendedBucketsAsync(cancellationToken);
+        return new S3Review(buckets, await new S3IdentityAdmin(this).GetOverviewAsync(cancellationToken));
     }
 
     /// <summary>Lists the buckets that a lockout has suspended, with everything that the thief may have set.</summary>
@@ -415,25 +427,9 @@ public sealed class S3Admin
         CancellationToken cancellationToken = default
     )
     {
-        S3Credentials key = CreateCredentials(name);
-        UserRecord user = new() { Name = name, MaxBuckets = UserDirectory.DefaultMaxBuckets };
-        Apply(settings ?? new S3UserSettings(), user);
-
-        await RunWithLatestMapAsync(CreateAsync, cancellationToken);
-        return key;
-
-        async Task<UserRecord> CreateAsync(BucketStore store)
-        {
-            SecretSealer seal = await GetSealerAsync(cancellationToken);
-            return await store.Users.CreateAsync(
-                user,
-                key.AccessKey,
-                key.SecretKey,
-                seal,
-                reuseName,
-                cancellationToken
-            );
-        }
+        S3UserCreation creation = new() { ReusesName = reuseName };
+        settings ??= new S3UserSettings();
+        return (await new S3IdentityAdmin(this).CreateUserAsync(name, settings, creation, cancellationToken))!;
     }
 
     /// <summary>Returns a reference to the user who has a name now.</summary>
@@ -490,30 +486,13 @@ public sealed class S3Admin
             await store.Catalog.ListUsersAsync(cancellationToken).Select(Describe).ToListAsync(cancellationToken);
     }
 
-    /// <summary>Adds an access key to a user, who can have 100.</summary>
+    /// <summary>Adds an access key that has all rights of its user. <see cref="S3KeyAdmin"/> adds restricted ones.</summary>
     /// <param name="existing">An access key and its secret from another system, or null to generate them.</param>
-    public async Task<S3Credentials> AddKeyAsync(
+    public Task<S3Credentials> AddKeyAsync(
         ResourceReference user,
         (string AccessKey, string SecretKey)? existing = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        S3Credentials key = existing is null
-            ? CreateCredentials(user.Name)
-            : new S3Credentials(user.Name, existing.Value.AccessKey, existing.Value.SecretKey);
-        await RunWithLatestMapAsync(AddAsync, cancellationToken);
-        return key;
-
-        async Task<AccessKeyRecord> AddAsync(BucketStore store)
-        {
-            SecretSealer seal = await GetSealerAsync(cancellationToken);
-            return await store.Users.AddKeyAsync(
-                user,
-                new NewAccessKey(key.AccessKey, key.SecretKey, seal),
-                cancellationToken
-            );
-        }
-    }
+    ) => new S3KeyAdmin(this).AddAsync(user, new S3KeyOptions { Existing = existing }, cancellationToken);
 
     /// <summary>Removes an access key, which also invalidates the URLs that were presigned with it.</summary>
     public async Task<S3User> RemoveKeyAsync(
@@ -875,10 +854,7 @@ public sealed class S3Admin
         return caps.Allows(Access.Read | Access.Write, pool, BucketStore.Name, name: null);
     }
 
-    private static S3Credentials CreateCredentials(string user) =>
-        new(user, NewAccessKey.GenerateId(), NewAccessKey.GenerateSecret());
-
-    private static void Apply(S3UserSettings settings, UserRecord user)
+    internal static void Apply(S3UserSettings settings, UserRecord user)
     {
         user.DisplayName = settings.DisplayName ?? user.DisplayName;
         user.Email = settings.Email ?? user.Email;
@@ -886,6 +862,7 @@ public sealed class S3Admin
         user.MaxRequestRate = settings.MaxRequestRate ?? user.MaxRequestRate;
         user.MaxBandwidth = settings.MaxBandwidth ?? user.MaxBandwidth;
         user.IsSuspended = settings.IsSuspended ?? user.IsSuspended;
+        user.IsPolicyOnly = settings.IsPolicyOnly ?? user.IsPolicyOnly;
         if (settings.MaxConfigBytes is not null)
         {
             user.MaxConfigBytes = settings.MaxConfigBytes.Value;
@@ -906,6 +883,7 @@ public sealed class S3Admin
         {
             MaxRequestRate = user.MaxRequestRate,
             MaxBandwidth = user.MaxBandwidth,
+            IsPolicyOnly = user.IsPolicyOnly,
         };
 
     internal static S3Quota FromRecord(QuotaRecord? quota)
@@ -1090,7 +1068,7 @@ public sealed class S3Admin
         catch (S3Exception e)
         {
             // S3 messages are sentences, but this library's messages start in lowercase and have no final period.
-            string message = char.ToLowerInvariant(e.Message[0]) + e.Message[1..^1];
+            string message = char.ToLowerInvariant(e.Message[0]) + e.Message[1..].TrimEnd('.');
             throw new AdminException(GetErrorCode(e), message, e);
         }
     }

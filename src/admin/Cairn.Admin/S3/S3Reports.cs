@@ -24,6 +24,9 @@ public sealed record S3User(
 
     /// <summary>The limit on bytes per second at each gateway, or 0 if the gateway's default applies.</summary>
     public long MaxBandwidth { get; init; }
+
+    /// <inheritdoc cref="S3Identity.IsPolicyOnly"/>
+    public bool IsPolicyOnly { get; init; }
 }
 
 /// <summary>The attributes of a user to set. Null leaves one as it is.</summary>
@@ -41,6 +44,9 @@ public sealed record S3UserSettings(
     /// user's quota on the size if that is less, but at least 64 KiB.
     /// </summary>
     public long? MaxConfigBytes { get; init; }
+
+    /// <inheritdoc cref="S3Identity.IsPolicyOnly"/>
+    public bool? IsPolicyOnly { get; init; }
 
     /// <inheritdoc cref="S3User.MaxRequestRate"/>
     public long? MaxRequestRate { get; init; }

@@ -12,6 +12,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Transfer;
+using Google.Protobuf;
 
 namespace Cairn.Admin.Volumes;
 
@@ -48,7 +49,10 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             return new S3Contents(
                 users.ToDictionary(static user => user.Name),
                 buckets.ToDictionary(static bucket => bucket.Name)
-            );
+            )
+            {
+                Identities = await ListIdentitiesAsync(store, token),
+            };
         }
     }
 
@@ -60,16 +64,42 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     }
 
     /// <summary>Creates a user. One that has its name only gets the access keys, if it has none.</summary>
-    public async Task RestoreUserAsync(BackupRepository source, UserDescription user, CancellationToken token)
+    /// <returns>Why the user has been suspended, or null if it has not.</returns>
+    public async Task<string?> RestoreUserAsync(BackupRepository source, UserDescription user, CancellationToken token)
     {
         // Cairn writes no secrets to an unencrypted target, so any that it has are forged.
         if (!source.IsEncrypted)
         {
-            user = new UserDescription { Settings = user.Settings };
+            user = RemoveKeys(user);
         }
 
         SecretSealer seal = await _s3.GetSealerAsync(token);
-        await _s3.RunWithLatestMapAsync(store => store.Users.ImportAsync(user, seal, token), token);
+        UserRecord restored = await _s3.RunWithLatestMapAsync(
+            store => store.Users.ImportAsync(user, seal, token),
+            token
+        );
+        if (!restored.IsSuspended || user.Settings.IsSuspended)
+        {
+            return null;
+        }
+
+        return $"the user {restored.Name} is suspended, because its rights differ from those in the backup; check "
+            + $"'cairn s3 user show {restored.Name}', and run 'cairn s3 user resume {restored.Name}'";
+    }
+
+    /// <summary>Creates a stored policy, a group, an identity provider or a role.</summary>
+    public Task RestoreIdentityAsync(RecoveryStep step, CancellationToken token)
+    {
+        return _s3.RunWithLatestMapAsync(CreateAsync, token);
+
+        async Task<IMessage> CreateAsync(BucketStore store) =>
+            step.Identity switch
+            {
+                ManagedPolicyRecord policy => await store.Identities.Policies.CreateAsync(policy, token),
+                GroupRecord group => await store.Identities.Groups.CreateAsync(group, token),
+                ProviderRecord provider => await store.Identities.Providers.AddAsync(provider, token),
+                _ => await store.Identities.Roles.ImportAsync((RoleDescription)step.Identity!, token),
+            };
     }
 
     /// <returns>What the user should know about the result.</returns>
@@ -106,6 +136,26 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
 
             return [.. notes.Select(PrintableText.Sanitize)];
         }
+    }
+
+    private static UserDescription RemoveKeys(UserDescription user) =>
+        new() { Settings = user.Settings, Rights = user.Rights };
+
+    private static async Task<HashSet<(RecoveryKind Kind, string Name)>> ListIdentitiesAsync(
+        BucketStore store,
+        CancellationToken token
+    )
+    {
+        IdentityStore identities = store.Identities;
+        var policies = identities
+            .Policies.ListAsync(after: "", token)
+            .Select(static p => (RecoveryKind.S3Policy, p.Name));
+        var groups = identities.Groups.ListAsync(after: "", token).Select(static g => (RecoveryKind.Group, g.Name));
+        var providers = identities
+            .Providers.ListAsync(after: "", token)
+            .Select(static p => (RecoveryKind.Provider, p.Name));
+        var roles = identities.Roles.ListAsync(after: "", token).Select(static r => (RecoveryKind.Role, r.Name));
+        return await policies.Concat(groups).Concat(providers).Concat(roles).ToHashSetAsync(comparer: null, token);
     }
 
     /// <summary>Whether this cluster has created a chain's newest backup. Otherwise another may still use the chain.</summary>
@@ -171,8 +221,12 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             return;
         }
 
-        await RestoreUserAsync(source, new UserDescription { Settings = header.Owner.Settings }, token);
+        string? suspension = await RestoreUserAsync(source, RemoveKeys(header.Owner), token);
         notes.Add($"its owner has been created without access keys; run 'cairn s3 key create {owner}'");
+        if (suspension is not null)
+        {
+            notes.Add(suspension);
+        }
     }
 
     /// <returns>The ID of the original pool if the gateways can use it, or else 0.</returns>

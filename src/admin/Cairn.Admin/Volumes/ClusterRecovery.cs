@@ -103,7 +103,10 @@ public sealed class ClusterRecovery : IDisposable
             contents = contents with { S3 = await new BucketRestorer(monitors).ListContentsAsync(token) };
             return new ClusterRecovery(monitors, location, repository, options, source.Description?.Content)
             {
-                Steps = new RecoveryPlanner(source, contents, options).Plan(),
+                Steps = new RecoveryPlanner(source, contents, options)
+                {
+                    IsTargetEncrypted = repository.IsEncrypted,
+                }.Plan(),
             };
         }
         catch
@@ -224,7 +227,9 @@ public sealed class ClusterRecovery : IDisposable
                 await new BucketRestorer(_monitors).SetUpAsync(_description?.S3?.DataPool ?? "", token);
                 return null;
             case RecoveryKind.User:
-                await new BucketRestorer(_monitors).RestoreUserAsync(_repository, step.User!, token);
+                return await new BucketRestorer(_monitors).RestoreUserAsync(_repository, step.User!, token);
+            case RecoveryKind.S3Policy or RecoveryKind.Group or RecoveryKind.Provider or RecoveryKind.Role:
+                await new BucketRestorer(_monitors).RestoreIdentityAsync(step, token);
                 return null;
             case RecoveryKind.Bucket:
                 return await RestoreBucketAsync(step, steps, count, token);

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text;
 using Cairn.Admin.Losses;
 using Cairn.Admin.S3;
 using Cairn.Cli.Shell;
@@ -10,7 +9,7 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn s3`.</summary>
 internal static class S3Commands
 {
-    private const string UserHeader = "USER|DISPLAY NAME|EMAIL|STATE|>BUCKETS|RATE LIMITS|ACCESS KEYS";
+    private const string UserHeader = "USER|DISPLAY NAME|EMAIL|STATE|RIGHTS|>BUCKETS|RATE LIMITS|ACCESS KEYS";
 
     private static Parameter<string> UserName => Text("user", "Name of the S3 user.");
 
@@ -40,16 +39,30 @@ internal static class S3Commands
                 "Limit on bytes per second at each gateway. Initially 0, which means the gateway's default.",
                 static text => ParseBytes(text)
             );
-            return Combine([name, email, buckets, configSize, requestRate, bandwidth], cli => new S3UserSettings(
-                name.Get(cli),
-                email.Get(cli),
-                (int?)buckets.Get(cli)
-            )
-            {
-                MaxConfigBytes = configSize.Get(cli),
-                MaxRequestRate = requestRate.Get(cli),
-                MaxBandwidth = bandwidth.Get(cli),
-            });
+            Parameter<bool?> policyOnly = PolicyOnly;
+            return Combine(
+                [name, email, buckets, policyOnly, configSize, requestRate, bandwidth],
+                cli => new S3UserSettings(name.Get(cli), email.Get(cli), (int?)buckets.Get(cli))
+                {
+                    MaxConfigBytes = configSize.Get(cli),
+                    IsPolicyOnly = policyOnly.Get(cli),
+                    MaxRequestRate = requestRate.Get(cli),
+                    MaxBandwidth = bandwidth.Get(cli),
+                }
+            );
+        }
+    }
+
+    private static Parameter<bool?> PolicyOnly
+    {
+        get
+        {
+            Parameter<bool> on = Flag("--policy-only", "Let the user do only what policies allow, as in MinIO.");
+            Parameter<bool> off = Flag(
+                "--owner-rights",
+                "Also let the user create and use its own buckets. That is the initial setting."
+            );
+            return Combine([on, off], cli => ChoosePolicyOnly(on.Get(cli), off.Get(cli)));
         }
     }
 
@@ -77,7 +90,11 @@ internal static class S3Commands
             "Manage the users, keys and quotas of the S3 gateway.",
             DefineSetup(),
             DefineUserGroup(),
-            DefineKeyGroup(),
+            S3KeyCommands.CreateGroup(),
+            S3PolicyCommands.Create(),
+            S3IdentityCommands.CreateGroupCommands(),
+            S3IdentityCommands.CreateRoleCommands(),
+            S3IdentityCommands.CreateProviderCommands(),
             DefineQuotaGroup(),
             S3SettingsCommands.Create(),
             DefineBuckets(),
@@ -97,6 +114,16 @@ internal static class S3Commands
     public static string[] FormatCredentials(S3Credentials key) =>
         [$"export AWS_ACCESS_KEY_ID={key.AccessKey}", $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}"];
 
+    private static bool? ChoosePolicyOnly(bool isPolicyOnly, bool hasOwnerRights)
+    {
+        if (isPolicyOnly && hasOwnerRights)
+        {
+            throw Usage("--policy-only excludes --owner-rights");
+        }
+
+        return isPolicyOnly || hasOwnerRights ? isPolicyOnly : null;
+    }
+
     private static Command DefineSetup() =>
         Define(
             "setup",
@@ -113,26 +140,13 @@ internal static class S3Commands
         Group(
             "user",
             "Manage S3 users.",
-            DefineUserCreate(),
+            S3KeyCommands.DefineUserCreate(Settings),
             DefineUserList(),
+            S3IdentityCommands.DefineShow("user", "Show the groups, policies and keys that apply to a user."),
             DefineUserSet(),
             DefineUserSuspend(),
             DefineUserResume(),
             DefineUserRemove()
-        );
-
-    private static Command DefineUserCreate() =>
-        Define(
-            "create",
-            "Create a user, and print its access key. The secret cannot be shown again.",
-            UserName,
-            Settings,
-            Flag(
-                "--reuse-name",
-                "Accept the name of a removed user, whose rights in ACLs and policies the new one gets."
-            ),
-            (cli, name, settings, reuse) =>
-                cli.ShowAsync(cli.Admin.S3.CreateUserAsync(name, settings, reuse, cli.Token), FormatCredentials)
         );
 
     private static Command DefineUserList() =>
@@ -163,39 +177,6 @@ internal static class S3Commands
 
     private static Task SetUserAsync(Invocation cli, string name, S3UserSettings settings) =>
         cli.ShowAsync(cli.Admin.S3.SetUserAsync(name, settings, cli.Token), static user => FormatUsers([user]));
-
-    private static Command DefineKeyGroup() =>
-        Group("key", "Manage access keys.", DefineKeyCreate(), DefineKeyImport(), DefineKeyRemove());
-
-    private static Command DefineKeyCreate() =>
-        Define("create", "Add an access key to a user, and print it.", UserName, (cli, user) =>
-            cli.ShowAsync(cli.Admin.S3.AddKeyAsync(user, existing: null, cli.Token), FormatCredentials)
-        );
-
-    private static Command DefineKeyImport() =>
-        Define(
-            "import",
-            "Add an access key from another system. Its secret is read from standard input.",
-            UserName,
-            Text("key", "The access key."),
-            ImportKeyAsync
-        );
-
-    private static async Task ImportKeyAsync(Invocation cli, string user, string accessKey)
-    {
-        S3Admin s3 = cli.Admin.S3;
-        byte[] input = EncryptionCommands.ReadKey("-");
-        string secretKey = Encoding.UTF8.GetString(input).TrimEnd('\n');
-
-        S3Credentials added = await s3.AddKeyAsync(user, (accessKey, secretKey), cli.Token);
-        await cli.Show(added, _ => [$"added the access key {added.AccessKey}"]);
-    }
-
-    private static Command DefineKeyRemove() =>
-        Define("rm", "Remove an access key.", UserName, Text("key", "The access key."), RemoveKeyAsync);
-
-    private static Task RemoveKeyAsync(Invocation cli, string user, string key) =>
-        cli.ShowAsync(cli.Admin.S3.RemoveKeyAsync(user, key, cli.Token), _ => [$"removed the access key {key}"]);
 
     private static Command DefineQuotaGroup() =>
         Group(
@@ -263,8 +244,8 @@ internal static class S3Commands
         );
 
     private static Command DefineReview() =>
-        Define("review", "Show the owner, ACL, policy and rules of each bucket that a lockout has suspended.", cli =>
-            cli.ShowAsync(cli.Admin.S3.ListSuspendedBucketsAsync(cli.Token), FormatSuspendedBuckets)
+        Define("review", "Show the settings of the buckets that a lockout has suspended, and all rights.", cli =>
+            cli.ShowAsync(cli.Admin.S3.ReviewAsync(cli.Token), FormatReview)
         );
 
     private static Command DefineApprove() =>
@@ -282,6 +263,9 @@ internal static class S3Commands
             (cli, bucket, reset, confirm) =>
                 cli.ShowAsync(cli.Admin.S3.ApproveBucketAsync(bucket, reset, confirm, cli.Token), FormatBucketSettings)
         );
+
+    private static IEnumerable<string> FormatReview(S3Review review) =>
+        FormatSuspendedBuckets(review.Buckets).Concat(S3IdentityCommands.FormatOverview(review.Rights));
 
     private static IEnumerable<string> FormatSuspendedBuckets(IReadOnlyList<S3BucketSettings> buckets) =>
         buckets.Count == 0 ? ["no bucket is suspended"] : buckets.SelectMany(FormatBucketSettings);
@@ -369,6 +353,7 @@ internal static class S3Commands
                 user.DisplayName,
                 user.Email,
                 user.IsSuspended ? "suspended" : "active",
+                user.IsPolicyOnly ? "policy-only" : "owner",
                 $"{user.Buckets}/{user.MaxBuckets}",
                 FormatRateLimits(user),
                 string.Join(' ', user.AccessKeys),

@@ -14,20 +14,16 @@ internal static class ListingApi
     private const int MaxBuckets = 10_000;
     private const int MaxParameterBytes = 1536;
 
-    /// <summary>Serves ListBuckets, which returns one page of the buckets that the caller owns.</summary>
+    /// <summary>Serves ListBuckets, which returns one page of the buckets that the caller can see.</summary>
     public static async Task ListBucketsAsync(S3Call call)
     {
-        string user = S3Authorizer.AuthorizeListingOfBuckets(call);
+        string user = VisibleBuckets.GetOwner(call);
         int max = Math.Max(call.Request.GetLimit("max-buckets", MaxBuckets), 1);
         string prefix = GetText(call, "prefix");
         string after = ParseToken(call);
 
         // One bucket more than the page can hold shows whether the listing continues.
-        List<ReferenceRecord> buckets = await call
-            .Gateway.Store.Catalog.ListOwnedAsync(user, after, call.Token)
-            .Where(bucket => bucket.Name.HasPrefix(prefix))
-            .Take(max + 1)
-            .ToListAsync(call.Token);
+        List<ReferenceRecord> buckets = await VisibleBuckets.ListAsync(call, prefix, after, max + 1);
         string? nextToken = buckets.Count > max ? FormatToken(buckets[max - 1].Name) : null;
 
         Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, [user]);

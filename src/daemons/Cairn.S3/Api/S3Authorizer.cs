@@ -103,23 +103,11 @@ internal static class S3Authorizer
             {
                 RequireAllowed(call, config, asked);
             }
-            else
+            else if (AccessEvaluator.IsExplicitlyDenied(asked, config?.Access))
             {
-                RequireNotDenied(call, config, asked);
+                throw CreateAccessDenied(asked.Action);
             }
         }
-    }
-
-    /// <summary>Authorizes ListBuckets.</summary>
-    /// <returns>
-    /// The user whose buckets are listed. For a role, that is the owner of the buckets that it creates.
-    /// </returns>
-    public static string AuthorizeListingOfBuckets(S3Call call)
-    {
-        string? name = call.User;
-        Require(name is not null, AccessDenied, "An anonymous request cannot list buckets.");
-        RequireAllowed(call, config: null, call.PolicyContext.CreateRequest(bucket: "*", "ListAllMyBuckets", key: ""));
-        return call.Caller.BucketOwner ?? name;
     }
 
     /// <summary>Refuses DeleteObjects before its document is read, if no key could be deleted.</summary>
@@ -267,7 +255,8 @@ internal static class S3Authorizer
         return config is null ? AccessEvaluator.Decide(asked) : AccessEvaluator.Decide(asked, config.Access);
     }
 
-    private static void ChargeForPolicies(S3Call call, BucketConfig? config, Caller caller)
+    /// <summary>Charges a request for one evaluation of its policies, if they are unusually expensive.</summary>
+    public static void ChargeForPolicies(S3Call call, BucketConfig? config, Caller caller)
     {
         long steps = config?.Policy?.Steps ?? 0;
         steps += caller.Policies.Sum(static policy => policy.Steps);

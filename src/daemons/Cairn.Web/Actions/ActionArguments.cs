@@ -16,8 +16,6 @@ internal sealed record ActionRequest(
 /// <summary>The validated values of an action's fields.</summary>
 internal sealed class ActionArguments
 {
-    private const int MaxValueLength = 1024;
-
     private readonly ConsoleAction _action;
     private readonly Dictionary<string, string[]> _values = [];
 
@@ -58,6 +56,19 @@ internal sealed class ActionArguments
 
         return QuantityParser.ParseBytes(text)
             ?? throw new FormatException($"invalid size '{text}': expected a value such as 100GiB");
+    }
+
+    /// <summary>Parses a text field as a duration. Returns null if it was not given.</summary>
+    public TimeSpan? GetDuration(string key)
+    {
+        string? text = Find(key);
+        if (text is null)
+        {
+            return null;
+        }
+
+        return QuantityParser.ParseDuration(text)
+            ?? throw new FormatException($"invalid duration '{text}': expected a value such as 30d");
     }
 
     /// <summary>Parses a text field as a number without a sign. Returns null if it was not given.</summary>
@@ -168,9 +179,9 @@ internal sealed class ActionArguments
             throw InvalidArgument(field, "is required");
         }
 
-        if (!texts.All(IsValidText))
+        if (!texts.All(text => IsValidText(text, field.MaxLength)))
         {
-            throw InvalidArgument(field, $"must have 1 to {MaxValueLength} printable characters");
+            throw InvalidArgument(field, $"must have 1 to {field.MaxLength} printable characters");
         }
 
         return texts;
@@ -218,7 +229,8 @@ internal sealed class ActionArguments
     /// Invisible characters are refused, because they could make the command that is shown and logged read like another
     /// one.
     /// </summary>
-    private static bool IsValidText(string text) => text.Length is > 0 and <= MaxValueLength && !text.Any(IsInvisible);
+    private static bool IsValidText(string text, int maxLength) =>
+        text.Length > 0 && text.Length <= maxLength && !text.Any(IsInvisible);
 
     private static bool IsInvisible(char character) =>
         char.GetUnicodeCategory(character)

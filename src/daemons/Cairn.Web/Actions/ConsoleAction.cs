@@ -65,6 +65,10 @@ internal sealed record ActionField(
 {
     public string Key => Syntax.TrimStart('-');
 
+    /// <summary>The limit on each value, in characters.</summary>
+    [JsonIgnore]
+    public int MaxLength { get; init; } = 1024;
+
     /// <summary>Creates a field with one value. A positional argument is required, and an option is not.</summary>
     public static ActionField Text(string syntax, string label, params IReadOnlyList<string> examples) =>
         new(syntax, label, FieldKind.Text, IsRequired: syntax[0] != '-', examples);
@@ -91,6 +95,7 @@ internal static class ActionCatalog
         .. BucketActions.All,
         .. BackupActions.All,
         .. S3Actions.All,
+        .. S3IdentityActions.All,
         .. OperationActions.All,
     ];
 }

@@ -21,6 +21,16 @@ internal static class S3Actions
         User,
         Text("--display-name", "Display name"),
         Text("--email", "Email address"),
+        Flag("--policy-only", "Allow only what policies allow"),
+        List("--attach", "Policies", "readwrite"),
+    ];
+    private static readonly ActionField[] NewKey =
+    [
+        User,
+        List("--bucket", "Only these buckets"),
+        Text("--prefix", "Only this prefix"),
+        Flag("--read-only", "Only reading"),
+        Text("--expires", "Expires after", "30d"),
     ];
 
     public static ConsoleAction[] All { get; } =
@@ -29,7 +39,7 @@ internal static class S3Actions
         new("s3 user suspend", "Suspend", [User], PlanSuspendAsync),
         new("s3 user resume", "Resume", [User], PlanResumeAsync),
         new("s3 user rm", "Remove user", [User], PlanUserRemovalAsync),
-        new("s3 key create", "Add key", [User], PlanNewKeyAsync) { ManagesAccess = true },
+        new("s3 key create", "Add key", NewKey, PlanNewKeyAsync) { ManagesAccess = true },
         new("s3 key rm", "Remove key", [User, Text("key", "Access key")], PlanKeyRemovalAsync),
         new("s3 quota user", "Set quota", [User, .. Limits], PlanUserQuotaAsync),
         new("s3 quota bucket", "Set quota", [Text("bucket", "Bucket"), .. Limits], PlanBucketQuotaAsync),
@@ -41,14 +51,18 @@ internal static class S3Actions
 
         async Task<string> CreateAsync(ActionRun run)
         {
-            S3UserSettings settings = new(context.Arguments.Find("display-name"), context.Arguments.Find("email"));
-            S3Credentials key = await context.Admin.S3.CreateUserAsync(
+            S3UserSettings settings = new(context.Arguments.Find("display-name"), context.Arguments.Find("email"))
+            {
+                IsPolicyOnly = context.Arguments.IsSet("policy-only"),
+            };
+            S3UserCreation creation = new() { Policies = context.Arguments.GetList("attach") };
+            S3Credentials? key = await context.Admin.S3Identities.CreateUserAsync(
                 context["user"],
                 settings,
-                reuseName: false,
+                creation,
                 run.Token
             );
-            return Format(key);
+            return Format(key!);
         }
     }
 
@@ -87,11 +101,18 @@ internal static class S3Actions
     private static async Task<ActionPlan> PlanNewKeyAsync(PlanContext context)
     {
         ResourceReference user = await ResolveUserAsync(context);
+        S3KeyOptions options = new()
+        {
+            Buckets = context.Arguments.GetList("bucket"),
+            Prefix = context.Arguments.Find("prefix"),
+            IsReadOnly = context.Arguments.IsSet("read-only"),
+            Lifetime = context.Arguments.GetDuration("expires"),
+        };
         return new ActionPlan(AddAsync, ShownOnce).BoundTo(user);
 
         async Task<string> AddAsync(ActionRun run)
         {
-            S3Credentials key = await context.Admin.S3.AddKeyAsync(user, existing: null, run.Token);
+            S3Credentials key = await context.Admin.S3Keys.AddAsync(user, options, run.Token);
             return Format(key);
         }
     }

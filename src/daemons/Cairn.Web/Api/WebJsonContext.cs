@@ -40,6 +40,8 @@ namespace Cairn.Web.Api;
 [JsonSerializable(typeof(OptionOverview))]
 [JsonSerializable(typeof(Overview))]
 [JsonSerializable(typeof(S3BucketDetails))]
+[JsonSerializable(typeof(S3Identity))]
+[JsonSerializable(typeof(S3IdentityOverview))]
 [JsonSerializable(typeof(S3ObjectPage))]
 [JsonSerializable(typeof(S3Overview))]
 [JsonSerializable(typeof(SessionInfo))]

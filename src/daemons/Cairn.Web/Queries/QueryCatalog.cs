@@ -61,6 +61,8 @@ internal static class QueryCatalog
         Define("backups", "List the backup targets and policies, and their status", GetBackupsAsync, isShared: false),
         Define("backup-list target volume", "List a volume's backups in a target", ListBackupsAsync, isShared: false),
         Define("s3", "List the S3 users and buckets", GetS3OverviewAsync, isShared: false),
+        Define("s3-rights", "List the S3 policies, groups, roles and keys", GetS3RightsAsync, isShared: false),
+        Define("s3-identity name", "Show the rights of a user, a group or a role", GetS3IdentityAsync, isShared: false),
         Define("bucket name", "Show a bucket with its ACL and documents", GetBucketAsync, isShared: false),
         Define("objects bucket prefix after", "List a page of a bucket's objects", ListObjectsAsync, isShared: false),
     ];
@@ -321,6 +323,12 @@ internal static class QueryCatalog
         IReadOnlyList<S3BucketInfo> buckets = await context.Admin.S3.ListBucketsAsync(user: null, context.Token);
         return new S3Overview(users, buckets);
     }
+
+    private static Task<S3IdentityOverview> GetS3RightsAsync(QueryContext context) =>
+        context.Admin.S3Identities.GetOverviewAsync(context.Token);
+
+    private static Task<S3Identity> GetS3IdentityAsync(QueryContext context) =>
+        context.Admin.S3Identities.GetAsync(context.Values[0], context.Token);
 
     private static Task<S3BucketDetails> GetBucketAsync(QueryContext context) =>
         context.Admin.S3Buckets.GetAsync(context.Values[0], context.Token);

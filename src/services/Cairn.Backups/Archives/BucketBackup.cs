@@ -312,7 +312,7 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
         return new ArchiveHeader
         {
             Bucket = store.Transfer.ExportBucket(current),
-            Owner = BucketSources.DescribeWithoutKeys(owner),
+            Owner = await store.Transfer.ExportUserAsync(owner, unseal: null, token),
         };
     }
 

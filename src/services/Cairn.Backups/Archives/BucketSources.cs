@@ -13,14 +13,6 @@ internal sealed class BucketSources(CairnClient client, ServiceKeyring keyring)
 {
     private readonly ServiceKeyring _s3Keys = keyring.CreateSibling(ServiceKeyOwner.S3);
 
-    /// <summary>Describes a user, with all of its access keys as omitted.</summary>
-    public static UserDescription DescribeWithoutKeys(UserRecord user)
-    {
-        UserRecord settings = new(user) { Id = "", Buckets = 0 };
-        settings.AccessKeys.Clear();
-        return new UserDescription { Settings = settings, OmittedKeys = { user.AccessKeys } };
-    }
-
     /// <summary>Throws if a policy names buckets, but needs something that only volumes have.</summary>
     public static void RequireSupported(BackupPolicy policy, TargetRecord target)
     {
@@ -138,14 +130,22 @@ internal sealed class BucketSources(CairnClient client, ServiceKeyring keyring)
             DataPool = client.Map.Pools.GetValueOrDefault(settings.DataPool)?.Name ?? "",
         };
 
-        bool includesSecrets = TargetSealing.IsEncrypted(target);
+        SecretUnsealer? unseal = TargetSealing.IsEncrypted(target) ? _s3Keys.TryUnsealAsync : null;
         await foreach (UserRecord user in store.Catalog.ListUsersAsync(token))
         {
-            UserDescription described = includesSecrets
-                ? await store.Transfer.ExportUserAsync(user, _s3Keys.TryUnsealAsync, token)
-                : DescribeWithoutKeys(user);
-            description.Users.Add(described);
+            description.Users.Add(await store.Transfer.ExportUserAsync(user, unseal, token));
         }
+
+        IdentityStore identities = store.Identities;
+        await foreach (RoleRecord role in identities.Roles.ListAsync(after: "", token))
+        {
+            description.Roles.Add(await store.Transfer.ExportRoleAsync(role, token));
+        }
+
+        description.Policies.Add(await identities.Policies.ListAsync(after: "", token).ToListAsync(token));
+        description.Groups.Add(await identities.Groups.ListAsync(after: "", token).ToListAsync(token));
+        List<ProviderRecord> providers = await identities.Providers.ListAsync(after: "", token).ToListAsync(token);
+        description.Providers.Add(providers.Where(provider => !store.Catalog.IsRevoked(provider)));
 
         return description;
     }

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Cairn.Buckets.Records;
+using Google.Protobuf;
 
 namespace Cairn.Backups.Recovery;
 
@@ -41,8 +42,21 @@ public enum RecoveryKind
     [JsonStringEnumMemberName("s3")]
     S3,
 
+    /// <summary>A stored policy of S3, which users, groups and roles can have.</summary>
+    [JsonStringEnumMemberName("s3-policy")]
+    S3Policy,
+
+    [JsonStringEnumMemberName("group")]
+    Group,
+
     [JsonStringEnumMemberName("user")]
     User,
+
+    [JsonStringEnumMemberName("provider")]
+    Provider,
+
+    [JsonStringEnumMemberName("role")]
+    Role,
 
     [JsonStringEnumMemberName("bucket")]
     Bucket,
@@ -93,6 +107,9 @@ public sealed record RecoveryStep(RecoveryKind Kind, string Name, RecoveryState 
     internal BackupPolicy? Policy { get; init; }
 
     internal UserDescription? User { get; init; }
+
+    /// <summary>The record or the description of a stored policy, a group, an identity provider or a role.</summary>
+    internal IMessage? Identity { get; init; }
 }
 
 /// <summary>What the cluster has before a recovery.</summary>
@@ -115,4 +132,8 @@ internal sealed record ClusterContents(
 internal sealed record S3Contents(
     IReadOnlyDictionary<string, UserRecord> Users,
     IReadOnlyDictionary<string, BucketRecord> Buckets
-);
+)
+{
+    /// <summary>Its stored policies, groups, identity providers and roles.</summary>
+    public required IReadOnlySet<(RecoveryKind Kind, string Name)> Identities { get; init; }
+}

@@ -1,5 +1,6 @@
 using Cairn.Backups.Archives;
 using Cairn.Buckets;
+using Cairn.Buckets.Export;
 using Cairn.Buckets.Records;
 
 namespace Cairn.Backups.Recovery;
@@ -19,6 +20,9 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     private readonly ILookup<string, VolumeInfo> _volumesByChain = cluster.Volumes.ToLookup(static volume =>
         BackupChain.GetChainId(volume.OriginalId)
     );
+
+    /// <summary>Whether the target is encrypted, so that nobody can have forged its description.</summary>
+    public bool IsTargetEncrypted { get; init; }
 
     /// <summary>Returns the steps in the order in which they are carried out.</summary>
     public IReadOnlyList<RecoveryStep> Plan()
@@ -381,13 +385,19 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return [setup];
         }
 
-        IEnumerable<UserDescription> users = _description.S3?.Users.Where(static user => user.Settings is not null)
-            ?? [];
-        return
+        S3Description s3 = _description.S3 ?? new S3Description();
+        bool restoresAll = options.Only.Count == 0;
+        UserDescription[] users =
         [
-            setup,
-            .. users.Where(user => options.Only.Count == 0 || owners.Contains(user.Settings.Name)).Select(PlanUser),
+            .. s3.Users.Where(user =>
+                user.Settings is not null && (restoresAll || owners.Contains(user.Settings.Name))
+            ),
         ];
+        IdentityPlanner planner = new(s3, cluster.S3);
+        IEnumerable<RecoveryStep> identities = restoresAll
+            ? planner.PlanAll(IsTargetEncrypted)
+            : planner.PlanFor(users);
+        return [setup, .. identities, .. users.Select(PlanUser)];
     }
 
     private static IEnumerable<StartRecord> ListRestoredBuckets(List<RecoveryStep> data) =>
@@ -398,7 +408,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     {
         string name = user.Settings.Name;
         UserRecord? existing = cluster.S3?.Users.GetValueOrDefault(name);
-        int lackingKeys = user.Keys.Count(key => existing?.AccessKeys.Contains(key.Name) == false);
+        int lackingKeys = CatalogTransfer.ListKeys(user).Count(key => existing?.AccessKeys.Contains(key.Name) == false);
 
         // The restore of a single bucket creates its owner without keys.
         bool getsKeys = source.IsOfOtherCluster && lackingKeys > 0 && existing?.AccessKeys.Count == 0;

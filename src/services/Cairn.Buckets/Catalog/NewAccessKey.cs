@@ -24,6 +24,9 @@ public sealed class NewAccessKey(string id, string secret, SecretSealer seal)
     /// <summary>A policy that must allow each request too, or empty.</summary>
     public string Restriction { get; init; } = "";
 
+    /// <summary>A few words on the restriction, for listings.</summary>
+    public string RestrictionSummary { get; init; } = "";
+
     /// <summary>When it expires, in milliseconds since the Unix epoch, or 0 for never.</summary>
     public long ExpiresMs { get; init; }
 
@@ -35,11 +38,14 @@ public sealed class NewAccessKey(string id, string secret, SecretSealer seal)
     /// <summary>Whether 8 characters suffice for the secret. One signed request lets anyone guess at it offline.</summary>
     public bool AllowsShortSecret { get; init; }
 
+    /// <summary>When the original of a restored key was created, or 0 for now.</summary>
+    internal long CreatedMs { get; init; }
+
     public static string GenerateId() => RandomNumberGenerator.GetString(IdAlphabet, IdLength);
 
     public static string GenerateSecret() => RandomNumberGenerator.GetString(SecretAlphabet, SecretLength);
 
-    /// <summary>Validates the ID and the secret, and returns the record without its ID, its time and its lockout.</summary>
+    /// <summary>Validates the ID and the secret, and returns the record without its ID and its lockout.</summary>
     internal AccessKeyRecord CreateRecord(string user)
     {
         // The other characters separate the fields of the Authorization header.
@@ -57,7 +63,9 @@ public sealed class NewAccessKey(string id, string secret, SecretSealer seal)
 
         AccessKeyRecord key = AccessKeySecrets.CreateRecord(id, user, secret, seal);
         key.Restriction = Restriction;
+        key.RestrictionSummary = RestrictionSummary;
         key.ExpiresMs = ExpiresMs;
+        key.CreatedMs = CreatedMs;
         key.IsInactive = IsInactive;
         key.CreatedBy = CreatedBy;
         return key;

@@ -1,3 +1,4 @@
+using Cairn.Buckets.Export;
 using Cairn.Buckets.Policies;
 using Cairn.Common;
 
@@ -47,6 +48,33 @@ public sealed class RoleDirectory(BucketStore store)
             await editor.CountCreationAsync(transaction, S3Catalog.Roles, IdentityRules.MaxRoles, token);
             await editor.SaveAsync(transaction, role);
             transaction.Remove(S3Catalog.RemovedRoles + name);
+            return role;
+        }
+    }
+
+    /// <summary>Creates a role from a backup. The principals that it trusts need not exist, as after their removal.</summary>
+    /// <exception cref="S3Exception">The name is taken, or the role would not get the rights that it had.</exception>
+    public Task<RoleRecord> ImportAsync(RoleDescription description, CancellationToken token)
+    {
+        RoleRecord settings = description.Settings ?? new RoleRecord();
+        IdentityRules.ValidateName("role", settings.Name);
+        return store.Catalog.UpdateAsync(ApplyAsync, token);
+
+        async Task<RoleRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            RoleRecord? existing = await transaction.GetAsync<RoleRecord>(S3Catalog.Roles + settings.Name);
+            IdentityRules.RequireNew(existing, "role", settings.Name);
+            bool hasSameRights = await RightsDigest.MatchesAsync(store.Catalog, settings, description.Rights, token);
+            IdentityRules.Require(
+                hasSameRights,
+                "A policy of the role is missing, or differs from its backup; create the role with 'cairn s3 role create'."
+            );
+
+            IdentityEditor editor = new(store);
+            RoleRecord role = new(settings) { Id = store.Options.NewId() };
+            await editor.CountCreationAsync(transaction, S3Catalog.Roles, IdentityRules.MaxRoles, token);
+            editor.Write(transaction, before: null, role);
+            transaction.Remove(S3Catalog.RemovedRoles + role.Name);
             return role;
         }
     }

@@ -220,6 +220,11 @@ public sealed class S3Catalog
     public IAsyncEnumerable<ReferenceRecord> ListOwnedAsync(string user, string after, CancellationToken token) =>
         ListAsync<ReferenceRecord>(GetOwnedPrefix(user), after, token);
 
+    /// <summary>Lists the buckets of all users, by owner and name.</summary>
+    public IAsyncEnumerable<(string Owner, ReferenceRecord Bucket)> ListAllOwnedAsync(CancellationToken token) =>
+        ListEntriesAsync(Owned, after: "", token)
+            .Select(static entry => (entry.Key.Split('/')[1], ReferenceRecord.Parser.ParseFrom(entry.Value)));
+
     /// <summary>Changes the current record of a bucket in a transaction, and returns the new record.</summary>
     /// <param name="change">Modifies a copy of the record. It is called again after each conflict.</param>
     public Task<BucketRecord> UpdateBucketAsync(

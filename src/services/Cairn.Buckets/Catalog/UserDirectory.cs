@@ -1,3 +1,5 @@
+using System.Text;
+using Cairn.Buckets.Export;
 using Cairn.Common;
 
 namespace Cairn.Buckets.Catalog;
@@ -9,6 +11,7 @@ public sealed class UserDirectory(BucketStore store)
     public const int DefaultMaxBuckets = 1000;
 
     private const int MaxKeys = 100;
+    private const int MaxRestrictionBytes = 96 << 10;
     private const int MaxDisplayNameLength = 128;
 
     /// <summary>Creates a user, optionally with policies and groups.</summary>
@@ -34,35 +37,45 @@ public sealed class UserDirectory(BucketStore store)
 
     /// <summary>
     /// Creates a user with its access keys. If the name is taken, that user keeps its attributes, and gets the keys only if
-    /// it has none.
+    /// it has none. The user is suspended if it does not get the rights that it had, because a group or a policy differs.
     /// </summary>
     /// <exception cref="S3Exception">The description is invalid, or another user has one of its keys or its address.</exception>
     public Task<UserRecord> ImportAsync(UserDescription description, SecretSealer seal, CancellationToken token)
     {
         UserRecord settings = description.Settings ?? new UserRecord();
         ValidateName(settings.Name);
+        KeyDescription[] keys = [.. CatalogTransfer.ListKeys(description)];
         return store.Catalog.UpdateAsync(ApplyAsync, token);
 
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {
             UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + settings.Name);
-            if (existing is not null && (existing.AccessKeys.Count > 0 || description.Keys.Count == 0))
+            if (existing is not null && (existing.AccessKeys.Count > 0 || keys.Length == 0))
             {
                 return existing;
             }
 
-            UserRecord user = existing ?? new UserRecord(settings) { Id = store.Options.NewId(), Buckets = 0 };
-
-            // The keys of a suspended user must not start to work because an earlier import has created that user.
-            user.IsSuspended |= settings.IsSuspended;
-            user.AccessKeys.Clear();
-            foreach (Pair key in description.Keys)
+            IdentityEditor editor = new(store);
+            if (existing is null)
             {
-                await AddKeyAsync(transaction, user, new NewAccessKey(key.Name, key.Value, seal));
+                await editor.CountCreationAsync(transaction, S3Catalog.Users, IdentityRules.MaxUsers, token);
             }
 
+            // The keys of a suspended user must not start to work because an earlier import has created that user.
+            UserRecord user = existing?.Clone() ?? new UserRecord(settings) { Id = store.Options.NewId(), Buckets = 0 };
+            bool hasSameRights = await RightsDigest.MatchesAsync(store.Catalog, user, description.Rights, token);
+            user.IsSuspended |= settings.IsSuspended || !hasSameRights;
+            user.AccessKeys.Clear();
+            foreach (KeyDescription key in keys)
+            {
+                await AddKeyAsync(transaction, user, ToNewKey(key, seal));
+            }
+
+            // A reference to a missing group or policy is kept, because it denies everything.
             transaction.Remove(S3Catalog.RemovedUsers + user.Name);
-            return await SaveAsync(transaction, oldEmail: existing?.Email ?? "", user);
+            await SaveAttributesAsync(transaction, oldEmail: existing?.Email ?? "", user);
+            editor.Write(transaction, existing, user);
+            return user;
         }
     }
 
@@ -88,6 +101,7 @@ public sealed class UserDirectory(BucketStore store)
         async Task<AccessKeyRecord> ApplyAsync(CatalogTransaction transaction)
         {
             UserRecord user = await transaction.GetUserAsync(name);
+            await RequireRoomAsync(transaction, user, key.Restriction);
             AccessKeyRecord added = await AddKeyAsync(transaction, user, key);
             transaction.Set(S3Catalog.Users + user.Name, user);
             return added;
@@ -285,7 +299,7 @@ public sealed class UserDirectory(BucketStore store)
         user.AccessKeys.Add(key.Id);
         record.Id = store.Options.NewId();
         record.LockoutId = store.Catalog.LockoutId;
-        record.CreatedMs = store.NowMs;
+        record.CreatedMs = key.CreatedMs == 0 ? store.NowMs : key.CreatedMs;
         transaction.Set(S3Catalog.Keys + key.Id, record);
         return record;
     }
@@ -325,9 +339,54 @@ public sealed class UserDirectory(BucketStore store)
         Require(user.MaxRequestRate >= 0 && user.MaxBandwidth >= 0, "A rate limit cannot be negative.");
     }
 
-    /// <summary>Validates and stores a user, and updates the entry that maps the email address to the user.</summary>
+    private static NewAccessKey ToNewKey(KeyDescription key, SecretSealer seal)
+    {
+        AccessKeyRecord settings = key.Settings ?? new AccessKeyRecord();
+        return new NewAccessKey(key.Name, key.Secret, seal)
+        {
+            Restriction = settings.Restriction,
+            RestrictionSummary = settings.RestrictionSummary,
+            ExpiresMs = settings.ExpiresMs,
+            IsInactive = settings.IsInactive,
+            CreatedMs = settings.CreatedMs,
+            CreatedBy = settings.CreatedBy,
+            AllowsShortSecret = true,
+        };
+    }
+
+    /// <summary>Refuses a further restriction if an import could no longer write all keys of the user at once.</summary>
+    private static async Task RequireRoomAsync(CatalogTransaction transaction, UserRecord user, string restriction)
+    {
+        if (restriction.Length == 0)
+        {
+            return;
+        }
+
+        int bytes = Encoding.UTF8.GetByteCount(restriction);
+        foreach (string id in user.AccessKeys)
+        {
+            AccessKeyRecord? key = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id);
+            bytes += Encoding.UTF8.GetByteCount(key?.Restriction ?? "");
+        }
+
+        IdentityRules.RequireWithinLimit(
+            bytes <= MaxRestrictionBytes,
+            $"The restrictions of all keys of a user can have {MaxRestrictionBytes >> 10} KiB together."
+        );
+    }
+
+    /// <summary>Validates and stores a user.</summary>
     /// <param name="oldEmail">The address that is stored now, or empty if there is none.</param>
     private async Task<UserRecord> SaveAsync(CatalogTransaction transaction, string oldEmail, UserRecord user)
+    {
+        await SaveAttributesAsync(transaction, oldEmail, user);
+        await new IdentityEditor(store).SaveAsync(transaction, user);
+        return user;
+    }
+
+    /// <summary>Validates a user's attributes, and updates the entry that maps the email address to the user.</summary>
+    /// <param name="oldEmail">The address that is stored now, or empty if there is none.</param>
+    private static async Task SaveAttributesAsync(CatalogTransaction transaction, string oldEmail, UserRecord user)
     {
         ValidateAttributes(user);
 
@@ -349,9 +408,6 @@ public sealed class UserDirectory(BucketStore store)
                 transaction.Set(emailEntry, new ReferenceRecord { Name = user.Name });
             }
         }
-
-        await new IdentityEditor(store).SaveAsync(transaction, user);
-        return user;
     }
 
     /// <summary>Adds a user, and any first access key, to the catalog, and returns the stored record.</summary>

@@ -69,31 +69,69 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
         }
     }
 
+    /// <summary>Lists the keys of a description that any release has written.</summary>
+    public static IEnumerable<KeyDescription> ListKeys(UserDescription user) =>
+        user
+            .Keys.Select(static key => new KeyDescription { Name = key.Name, Secret = key.Value })
+            .Concat(user.AccessKeys);
+
     /// <summary>Describes a user with the secrets of its keys. <see cref="UserDirectory.ImportAsync"/> reverses that.</summary>
-    public async Task<UserDescription> ExportUserAsync(UserRecord user, SecretUnsealer unseal, CancellationToken token)
+    /// <param name="unseal">Null to omit all keys.</param>
+    public async Task<UserDescription> ExportUserAsync(UserRecord user, SecretUnsealer? unseal, CancellationToken token)
     {
+        S3CatalogView view = await store.Catalog.GetViewAsync();
         UserDescription description = new()
         {
             Settings = new UserRecord(user) { Id = "", Buckets = 0 },
+            Rights = await RightsDigest.ComputeAsync(view, user, token),
         };
         description.Settings.AccessKeys.Clear();
-        S3CatalogView view = await store.Catalog.GetViewAsync();
         foreach (string id in user.AccessKeys)
         {
-            AccessKeyRecord? key = await view.FindKeyAsync(id, token);
+            AccessKeyRecord? key = unseal is null ? null : await view.FindKeyAsync(id, token);
             bool isInEffect = key?.User == user.Name && !store.Catalog.IsRevoked(key);
-            string? secret = isInEffect ? await AccessKeySecrets.TryReadAsync(id, key!, unseal, token) : null;
+            string? secret = isInEffect ? await AccessKeySecrets.TryReadAsync(id, key!, unseal!, token) : null;
             if (secret is null)
             {
                 description.OmittedKeys.Add(id);
             }
             else
             {
-                description.Keys.Add(new Pair { Name = id, Value = secret });
+                description.AccessKeys.Add(DescribeKey(id, secret, key!));
             }
         }
 
         return description;
+    }
+
+    /// <summary>Describes a role. <see cref="RoleDirectory.ImportAsync"/> reverses that.</summary>
+    public async Task<RoleDescription> ExportRoleAsync(RoleRecord role, CancellationToken token)
+    {
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        return new RoleDescription
+        {
+            Settings = new RoleRecord(role) { Id = "" },
+            Rights = await RightsDigest.ComputeAsync(view, role, token),
+        };
+    }
+
+    private static KeyDescription DescribeKey(string id, string secret, AccessKeyRecord key)
+    {
+        AccessKeyRecord settings = new()
+        {
+            Restriction = key.Restriction,
+            RestrictionSummary = key.RestrictionSummary,
+            ExpiresMs = key.ExpiresMs,
+            IsInactive = key.IsInactive,
+            CreatedMs = key.CreatedMs,
+            CreatedBy = key.CreatedBy,
+        };
+        return new KeyDescription
+        {
+            Name = id,
+            Secret = secret,
+            Settings = settings,
+        };
     }
 
     private static void CopySettings(BucketRecord from, BucketRecord to)

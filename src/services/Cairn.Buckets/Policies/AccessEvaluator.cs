@@ -62,6 +62,22 @@ public static class AccessEvaluator
         return identity == PolicyEffect.Allow || isOwnerRight ? AccessDecision.Allowed : AccessDecision.NotAllowed;
     }
 
+    /// <summary>
+    /// Whether a Deny applies. Unlike <see cref="AccessDecision.Denied"/>, this excludes a restriction that merely does
+    /// not mention the action.
+    /// </summary>
+    /// <param name="bucket">Null if the action is not on an existing bucket.</param>
+    public static bool IsExplicitlyDenied(AccessRequest request, BucketAccess? bucket)
+    {
+        IEnumerable<Policy> policies = request.Caller.Policies.Concat(request.Caller.Restrictions);
+        if (policies.Any(policy => policy.Evaluate(request) == PolicyEffect.Deny))
+        {
+            return true;
+        }
+
+        return bucket is not null && EvaluateBucketPolicy(request, bucket) == PolicyEffect.Deny;
+    }
+
     /// <summary>Decides whether a caller may assume a role. Its own policies alone can never allow that.</summary>
     public static AccessDecision DecideTrust(AccessRequest request, Policy trustPolicy)
     {

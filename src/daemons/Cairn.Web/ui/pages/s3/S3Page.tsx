@@ -7,18 +7,23 @@ import { Loaded } from "../../components/Loaded";
 import { Page } from "../../components/Page";
 import { formatBytes, formatCount, NO_VALUE } from "../../format";
 import type { PageProps } from "../../routes";
-import { bytesColumn, codeColumn, countColumn, linkColumn, statusColumn, type Column } from "../../table/columns";
+import { bytesColumn, countColumn, linkColumn, statusColumn, type Column } from "../../table/columns";
 import { Table } from "../../table/Table";
 import type { Status } from "../../tone";
 import { BucketButtons } from "./BucketAdministration";
+import { IDENTITY_SEGMENT, IdentityLink, IdentityPage, PolicyButtons } from "./IdentityPage";
 import { ObjectsPage } from "./ObjectsPage";
+import { RightsCards } from "./RightsCards";
 
 type Bucket = Api["S3BucketInfo"];
 type User = Api["S3User"];
 
-/** Lists the buckets, users and access keys, or the objects of the bucket that the address names. */
+/** Lists the buckets, users and rights, or shows the bucket or the identity that the address names. */
 export function S3Page({ path }: PageProps) {
   const [bucket, prefix = "", after = ""] = path;
+  if (bucket === IDENTITY_SEGMENT) {
+    return <IdentityPage name={path[1] ?? ""} />;
+  }
   return bucket ? <ObjectsPage bucket={bucket} prefix={prefix} after={after} /> : <AccountsPage />;
 }
 
@@ -31,7 +36,7 @@ function AccountsPage() {
           <>
             <BucketsCard {...overview} />
             <UsersCard {...overview} />
-            <AccessKeysCard {...overview} />
+            <RightsCards />
           </>
         )}
       </Loaded>
@@ -80,7 +85,7 @@ function BucketsCard({ buckets }: Api["S3Overview"]) {
 
 function UsersCard({ users }: Api["S3Overview"]) {
   const columns: Column<User>[] = [
-    { title: "User", value: (user) => user.name },
+    { title: "User", value: (user) => user.name, render: (user) => <IdentityLink kind="user" name={user.name} /> },
     { title: "Name", value: (user) => user.display_name },
     { title: "Email address", value: (user) => user.email },
     statusColumn("State", getUserStatus),
@@ -96,6 +101,9 @@ function UsersCard({ users }: Api["S3Overview"]) {
       <>
         <ActionButton id="s3-quota-user" values={eachUser.map((target) => ({ ...target, ...quotaValues }))} />
         <ActionButton id="s3-key-create" values={eachUser} />
+        <PolicyButtons identities={selected.map((user) => `user/${user.name}`)} />
+        <ActionButton id="s3-group-add-user" values={eachUser} />
+        <ActionButton id="s3-group-rm-user" values={eachUser} />
         <ActionButton id={isAnySuspended ? "s3-user-resume" : "s3-user-suspend"} values={eachUser} />
         <ActionButton id="s3-user-rm" values={eachUser} />
       </>
@@ -111,27 +119,6 @@ function UsersCard({ users }: Api["S3Overview"]) {
 
 function getUserStatus(user: User): Status {
   return user.is_suspended ? { tone: "warn", text: "suspended" } : { tone: "ok", text: "active" };
-}
-
-type AccessKey = { key: string; user: string };
-
-function AccessKeysCard({ users }: Api["S3Overview"]) {
-  const keys: AccessKey[] = users.flatMap((user) => user.access_keys.map((key) => ({ key, user: user.name })));
-  const columns: Column<AccessKey>[] = [
-    codeColumn("Access key", (row) => row.key),
-    { title: "User", value: (row) => row.user },
-  ];
-  return (
-    <Card title="Access keys">
-      <Table
-        name="keys"
-        rows={keys}
-        columns={columns}
-        actions={(selected) => <ActionButton id="s3-key-rm" values={selected} />}
-        emptyText="There are no keys."
-      />
-    </Card>
-  );
 }
 
 function describeQuota(quota: Api["S3Quota"]): string {

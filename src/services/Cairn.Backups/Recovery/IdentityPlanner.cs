@@ -1,0 +1,68 @@
+using Cairn.Buckets.Records;
+using Google.Protobuf;
+
+namespace Cairn.Backups.Recovery;
+
+/// <summary>Decides which stored policies, groups, identity providers and roles a recovery restores. It does no I/O.</summary>
+/// <param name="cluster">Null if S3 has not been set up.</param>
+internal sealed class IdentityPlanner(S3Description description, S3Contents? cluster)
+{
+    /// <summary>Plans all of them.</summary>
+    /// <param name="isTargetEncrypted">Whether nobody can have forged the description.</param>
+    public IEnumerable<RecoveryStep> PlanAll(bool isTargetEncrypted)
+    {
+        IEnumerable<RecoveryStep> providers = description.Providers.Select(provider =>
+            Plan(RecoveryKind.Provider, provider.Name, provider)
+        );
+        IEnumerable<RecoveryStep> roles = description
+            .Roles.Where(static role => role.Settings is not null)
+            .Select(role => Plan(RecoveryKind.Role, role.Settings.Name, role));
+
+        // A forged provider or role would give its author access without any access key.
+        IEnumerable<RecoveryStep> credentials = providers.Concat(roles);
+        return Plan(description.Policies, description.Groups)
+            .Concat(isTargetEncrypted ? credentials : credentials.Select(SkipAsForgeable));
+    }
+
+    /// <summary>Plans only the groups and the policies that some users have.</summary>
+    public IEnumerable<RecoveryStep> PlanFor(IReadOnlyList<UserDescription> users)
+    {
+        HashSet<string> groupNames = [.. users.SelectMany(static user => user.Settings.Groups)];
+        GroupRecord[] groups = [.. description.Groups.Where(group => groupNames.Contains(group.Name))];
+
+        IPolicyHolder[] holders = [.. users.Select(static user => user.Settings), .. groups];
+        HashSet<string> policyNames = [.. holders.SelectMany(static holder => holder.Policies?.Attached ?? [])];
+        return Plan(description.Policies.Where(policy => policyNames.Contains(policy.Name)), groups);
+    }
+
+    private static RecoveryStep SkipAsForgeable(RecoveryStep step)
+    {
+        if (step.State != RecoveryState.Planned)
+        {
+            return step;
+        }
+
+        return step with
+        {
+            State = RecoveryState.Skipped,
+            Note = "the target is not encrypted, so it could be forged; create it again by hand",
+        };
+    }
+
+    private IEnumerable<RecoveryStep> Plan(
+        IEnumerable<ManagedPolicyRecord> policies,
+        IEnumerable<GroupRecord> groups
+    ) =>
+        policies
+            .Select(policy => Plan(RecoveryKind.S3Policy, policy.Name, policy))
+            .Concat(groups.Select(group => Plan(RecoveryKind.Group, group.Name, group)));
+
+    private RecoveryStep Plan(RecoveryKind kind, string name, IMessage record)
+    {
+        bool exists = cluster?.Identities.Contains((kind, name)) == true;
+        return new RecoveryStep(kind, name, exists ? RecoveryState.Exists : RecoveryState.Planned)
+        {
+            Identity = record,
+        };
+    }
+}
