@@ -91,11 +91,11 @@ class Server:
 
 class Cairn(Server):
     def create_user(self):
-        run("cairn", "s3", "user", "create", USER, "--policy-only")
+        run("cairn", "s3", "user", "create", USER, "--policy-only", "--no-key")
         run("cairn", "s3", "key", "import", USER, USER, stdin=USER_KEY.secret_key)
         write_policy({"Statement": [{"Effect": "Allow", "Action": "s3:ListBucket", "Resource": ARN}]})
         run("cairn", "s3", "policy", "create", "random", "policy.json")
-        run("cairn", "s3", "policy", "attach", "random", "--user", USER)
+        run("cairn", "s3", "policy", "attach", "random", f"user/{USER}")
 
     def set_user_policy(self, policy):
         write_policy(policy)

@@ -62,15 +62,15 @@ public sealed partial class HealthPageTests
                 .Order(StringComparer.Ordinal),
         ];
 
-    [GeneratedRegex(@"""([A-Z]+(?:_[A-Z]+)+)""")]
+    [GeneratedRegex(@"""([A-Z][A-Z0-9]*(?:_[A-Z]+)+)""")]
     private static partial Regex CodePattern();
 
-    [GeneratedRegex(@"ceph_health_detail\{name=~?""([A-Z_|]+)""")]
+    [GeneratedRegex(@"ceph_health_detail\{name=~?""([A-Z0-9_|]+)""")]
     private static partial Regex AlertPattern();
 
-    [GeneratedRegex("^[A-Z]+(?:_[A-Z]+)+$")]
+    [GeneratedRegex("^[A-Z][A-Z0-9]*(?:_[A-Z]+)+$")]
     private static partial Regex CodeHeadingPattern();
 
-    [GeneratedRegex(@"^### [A-Z_]+\n.*?(?=^##|\z)", RegexOptions.Multiline | RegexOptions.Singleline)]
+    [GeneratedRegex(@"^### [A-Z0-9_]+\n.*?(?=^##|\z)", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex SectionPattern();
 }

@@ -109,11 +109,11 @@ public sealed class EventLimitTests(GatewayFixture s3) : GatewayTestBase(s3)
 
         backoff.Record(SendResult.Failed);
         backoff.Record(SendResult.Rejected);
-        clock.Elapsed += DeliveryBackoff.TurnLength;
+        clock.Position += DeliveryBackoff.TurnLength;
         backoff.Record(SendResult.Failed);
         Assert.False(backoff.ShouldYield);
 
-        clock.Elapsed += DeliveryBackoff.TurnLength;
+        clock.Position += DeliveryBackoff.TurnLength;
         backoff.Record(SendResult.Failed);
         Assert.True(backoff.ShouldYield);
     }
@@ -158,10 +158,10 @@ public sealed class EventLimitTests(GatewayFixture s3) : GatewayTestBase(s3)
 
     private sealed class SteppedClock : TimeProvider
     {
-        public TimeSpan Elapsed { get; set; }
+        public TimeSpan Position { get; set; }
 
         public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-        public override long GetTimestamp() => Elapsed.Ticks;
+        public override long GetTimestamp() => Position.Ticks;
     }
 }
