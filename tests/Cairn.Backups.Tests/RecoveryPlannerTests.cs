@@ -1,4 +1,5 @@
 using Cairn.Backups.Recovery;
+using Cairn.Buckets.Records;
 
 namespace Cairn.Backups.Tests;
 
@@ -81,6 +82,39 @@ public sealed class RecoveryPlannerTests : IDisposable
         Assert.Equal(RecoveryState.Skipped, step.State);
     }
 
+    [Theory]
+    [InlineData(true, 1, true)]
+    [InlineData(true, 2, false)]
+    [InlineData(false, 2, true)]
+    public async Task A_recovery_does_not_bring_back_the_credentials_that_a_lockout_has_revoked(
+        bool isSameCluster,
+        ulong lockoutId,
+        bool restoresCredentials
+    )
+    {
+        await CreateAsync(ChainId, day: 1);
+        UserDescription user = new()
+        {
+            Settings = new() { Name = "thief" },
+            AccessKeys = { new KeyDescription() },
+        };
+        S3Description s3 = new()
+        {
+            LockoutId = 1,
+            Users = { user },
+            Providers = { new ProviderRecord { Name = "id.example.com" } },
+            Roles = { new RoleDescription { Settings = new() { Name = "backdoor" } } },
+        };
+        await DescribeAsync(new ClusterDescription { S3 = s3 }, day: 2);
+
+        Guid destination = isSameCluster ? LostCluster : Guid.NewGuid();
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), destination, lockoutId);
+
+        int keys = steps.Sum(static step => step.User?.AccessKeys.Count ?? 0);
+        int others = steps.Count(static step => step.Kind is RecoveryKind.Provider or RecoveryKind.Role);
+        Assert.Equal(restoresCredentials ? (1, 2) : (0, 0), (keys, others));
+    }
+
     private static string GetName(int day) => $"{day:d8}-abcdef01";
 
     private static DateTimeOffset GetTime(int day) => DateTimeOffset.UnixEpoch.AddDays(day);
@@ -105,14 +139,23 @@ public sealed class RecoveryPlannerTests : IDisposable
 
     private async Task<RecoveryStep> PlanAsync(RecoveryOptions options)
     {
-        Guid destination = Guid.NewGuid();
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(options, Guid.NewGuid(), lockoutId: 0);
+        return Assert.Single(steps, static step => step.Kind == RecoveryKind.Volume);
+    }
+
+    private async Task<IReadOnlyList<RecoveryStep>> PlanAllAsync(
+        RecoveryOptions options,
+        Guid destination,
+        ulong lockoutId
+    )
+    {
         var source = await RecoverySource.ReadAsync(_repository, "/target", options, destination, _ => { }, default);
         ClusterContents empty = new(new HashSet<string>(), Volumes: [], Targets: [], new HashSet<string>())
         {
             Snapshots = Array.Empty<VolumeSnapshot>().ToLookup(static snapshot => snapshot.Volume.Id),
+            S3LockoutId = lockoutId,
         };
 
-        IReadOnlyList<RecoveryStep> steps = new RecoveryPlanner(source, empty, options).Plan();
-        return Assert.Single(steps, static step => step.Kind == RecoveryKind.Volume);
+        return new RecoveryPlanner(source, empty, options) { IsTargetEncrypted = true }.Plan();
     }
 }

@@ -6,6 +6,7 @@ using Cairn.Backups.Records;
 using Cairn.Backups.Recovery;
 using Cairn.Client;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Transfer;
 using Cairn.Volumes;
 
@@ -137,6 +138,7 @@ public sealed class ClusterRecovery : IDisposable
         ClusterContents contents = new(pools, volumes, Targets: [], Policies: new HashSet<string>())
         {
             Snapshots = snapshots.ToLookup(static snapshot => snapshot.Volume.Id),
+            S3LockoutId = ServiceKeyOwner.S3.FindTrust(map)?.LockoutId ?? 0,
         };
         if (!pools.Contains(BackupCatalog.PoolName))
         {

@@ -128,6 +128,7 @@ internal sealed class BucketSources(CairnClient client, ServiceKeyring keyring)
         S3Description description = new()
         {
             DataPool = client.Map.Pools.GetValueOrDefault(settings.DataPool)?.Name ?? "",
+            LockoutId = store.Catalog.LockoutId,
         };
 
         SecretUnsealer? unseal = TargetSealing.IsEncrypted(target) ? _s3Keys.TryUnsealAsync : null;

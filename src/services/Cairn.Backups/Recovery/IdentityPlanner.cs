@@ -1,3 +1,4 @@
+using Cairn.Buckets.Export;
 using Cairn.Buckets.Records;
 using Google.Protobuf;
 
@@ -7,6 +8,23 @@ namespace Cairn.Backups.Recovery;
 /// <param name="cluster">Null if S3 has not been set up.</param>
 internal sealed class IdentityPlanner(S3Description description, S3Contents? cluster)
 {
+    /// <summary>Returns a description without its access keys, identity providers and roles.</summary>
+    public static S3Description RemoveCredentials(S3Description original)
+    {
+        S3Description description = original.Clone();
+        description.Providers.Clear();
+        foreach (UserDescription user in description.Users)
+        {
+            user.OmittedKeys.Add(CatalogTransfer.ListKeys(user).Select(static key => key.Name));
+            user.Keys.Clear();
+            user.AccessKeys.Clear();
+        }
+
+        // A role that the administrator has removed after the review may trust a user or a provider that is in use again.
+        description.Roles.Clear();
+        return description;
+    }
+
     /// <summary>Plans all of them.</summary>
     /// <param name="isTargetEncrypted">Whether nobody can have forged the description.</param>
     public IEnumerable<RecoveryStep> PlanAll(bool isTargetEncrypted)

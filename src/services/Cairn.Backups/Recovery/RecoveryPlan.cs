@@ -126,6 +126,9 @@ internal sealed record ClusterContents(
 
     /// <summary>Null if S3 has not been set up.</summary>
     public S3Contents? S3 { get; init; }
+
+    /// <summary>The ID of the last lockout of the S3 gateways. The monitors keep it even if the pool is lost.</summary>
+    public ulong S3LockoutId { get; init; }
 }
 
 /// <summary>The S3 users and buckets that the cluster has before a recovery, by name.</summary>

@@ -386,6 +386,14 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         S3Description s3 = _description.S3 ?? new S3Description();
+
+        // The description may have credentials that a thief has added or read, and that the lockout has revoked.
+        bool predatesLockout = !source.IsOfOtherCluster && s3.LockoutId != cluster.S3LockoutId;
+        if (predatesLockout)
+        {
+            s3 = IdentityPlanner.RemoveCredentials(s3);
+        }
+
         bool restoresAll = options.Only.Count == 0;
         UserDescription[] users =
         [
@@ -421,8 +429,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         string missingKeys =
-            $"{user.OmittedKeys.Count} access key(s) were unusable, or were not stored because the target is not "
-            + $"encrypted; run 'cairn s3 key create {name}'";
+            $"{user.OmittedKeys.Count} access key(s) are unusable or revoked, or were not stored because the target "
+            + $"is not encrypted; run 'cairn s3 key create {name}'";
         return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Planned)
         {
             User = user,
