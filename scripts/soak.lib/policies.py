@@ -5,7 +5,6 @@ policies are bucket policies, which MinIO applies only to anonymous requests. Th
 """
 
 import collections
-import fnmatch
 import http.client
 import json
 import os
@@ -104,6 +103,11 @@ class Cairn(Server):
 
 
 class Minio(Server):
+    def send(self, key, method, target, headers=None, body=b""):
+        # MinIO closes the connection after some refusals, without announcing it.
+        self.connection.close()
+        return super().send(key, method, target, headers, body)
+
     def create_user(self):
         run("mc", "admin", "user", "add", "minio", USER, USER_KEY.secret_key)
         self.set_user_policy({"Statement": [{"Effect": "Allow", "Action": "s3:ListBucket", "Resource": ARN}]})
@@ -211,7 +215,18 @@ def create_request():
 
 def explain(statement, request):
     """Returns how MinIO departs from AWS's documentation in applying a statement to a request, or None."""
+    # IAM User Guide: Null tests whether a key is absent, and ForAllValues is true for a key that is absent.
+    for operator, conditions in statement.get("Condition", {}).items():
+        depends_on_absence = operator == "Null" or operator.startswith("ForAllValues:")
+        for key, header in [("aws:Referer", "referer"), ("aws:UserAgent", "user-agent")]:
+            if depends_on_absence and key in conditions and header not in request.headers:
+                return "MinIO treats a missing header as an empty one"
     return None
+
+
+def has_statement_without_actions(policy):
+    """Whether a statement excludes all actions on its resources. Cairn refuses that, because it can never apply."""
+    return any(statement.get("NotAction") == ["s3:*"] for statement in policy["Statement"])
 
 
 class Comparison:
@@ -230,11 +245,16 @@ class Comparison:
 
     def try_policy(self, key):
         policy = create_policy(has_principal=key is None)
-        accepted = self.store(policy, key)
-        if not all(accepted):
-            self.counts["policies that only MinIO refuses" if accepted[0] else "UNEXPLAINED refusals"] += 1
-            if not accepted[0]:
-                print(f"Cairn refuses {json.dumps(policy)}")
+        is_ours_accepted, is_theirs_accepted = self.store(policy, key)
+        if not is_ours_accepted and has_statement_without_actions(policy):
+            self.counts["policies that Cairn refuses, because a statement can never apply"] += 1
+            return
+        if not is_ours_accepted:
+            self.counts["UNEXPLAINED refusals"] += 1
+            print(f"Cairn refuses {json.dumps(policy)}")
+            return
+        if not is_theirs_accepted:
+            self.counts["policies that only MinIO refuses"] += 1
             return
 
         requests = [create_request() for _ in range(REQUESTS_PER_POLICY)]
