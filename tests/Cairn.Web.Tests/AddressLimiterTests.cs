@@ -69,6 +69,10 @@ public sealed class AddressLimiterTests
 
         Assert.All(hoarded, static client => Assert.True(client.IsAborted));
         Assert.DoesNotContain(spared, static client => client.IsAborted);
+
+        // The last resort spares only the busy ones.
+        _limiter.EvictOldestIdle(count: 1000);
+        Assert.Equal(spared[..8], spared.Where(static client => client.IsAborted));
     }
 
     [Fact]

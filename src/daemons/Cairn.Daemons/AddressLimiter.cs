@@ -133,7 +133,8 @@ public sealed class AddressLimiter(
     /// Closes up to a number of idle connections, starting with the addresses that have the most. Those of an ordinary
     /// busy client are spared, because they are idle only between two requests.
     /// </summary>
-    public void EvictIdle(int count)
+    /// <returns>The number that it has closed.</returns>
+    public int EvictIdle(int count)
     {
         lock (_gate)
         {
@@ -145,6 +146,8 @@ public sealed class AddressLimiter(
             {
                 Evict(victim, "memory for connections");
             }
+
+            return victims.Length;
         }
 
         IEnumerable<LimitedConnection> ListUnused(Source source)
@@ -155,6 +158,26 @@ public sealed class AddressLimiter(
                     connection.IsIdle && time.GetElapsedTime(connection.LastUsedAt) >= minPause
                 )
                 .OrderBy(static connection => connection.LastUsedAt);
+        }
+    }
+
+    /// <summary>Closes up to a number of idle connections, starting with the longest unused, and spares no client.</summary>
+    public void EvictOldestIdle(int count)
+    {
+        lock (_gate)
+        {
+            LimitedConnection[] victims =
+            [
+                .. _sources
+                    .Values.SelectMany(static source => source.Connections)
+                    .Where(static connection => connection.IsIdle)
+                    .OrderBy(static connection => connection.LastUsedAt)
+                    .Take(count),
+            ];
+            foreach (LimitedConnection victim in victims)
+            {
+                Evict(victim, "memory for connections");
+            }
         }
     }
 

@@ -11,9 +11,16 @@ namespace Cairn.Buckets;
 internal sealed class PgOutages(CairnClient client, PoolContext pool)
 {
     /// <summary>This is far more than a busy hard disk needs, and far less than the timeouts of S3 clients.</summary>
-    private static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(500);
+    public const long MaxDelayMs = 500;
 
     private readonly ConcurrentDictionary<PgId, Task> _overdue = new();
+    private readonly ConcurrentDictionary<PgId, PgQueue> _queues = new();
+
+    /// <summary>The monotonic time for a <see cref="PgQueue"/>.</summary>
+    public long NowMs => (long)client.Time.GetElapsedTime(startingTimestamp: 0).TotalMilliseconds;
+
+    /// <summary>Returns the queue of an object's PG.</summary>
+    public PgQueue GetQueue(string objectName) => _queues.GetOrAdd(GetPg(objectName), static _ => new PgQueue());
 
     public bool IsDown(string objectName) => FindOverdue(objectName) is not null;
 
@@ -36,7 +43,7 @@ internal sealed class PgOutages(CairnClient client, PoolContext pool)
         }
 
         await operation
-            .WaitAsync(MaxDelay, client.Time)
+            .WaitAsync(TimeSpan.FromMilliseconds(MaxDelayMs), client.Time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         if (operation.IsCompleted)
         {

@@ -98,7 +98,10 @@ public class ConnectionLimitTests : IDisposable
 
         // The connections stand for those of many hosts, but all come from one.
         await using DataListener listener = Listen(
-            _cluster.CreateOptions(Osd) with { PacesConnections = false },
+            _cluster.CreateOptions(Osd) with
+            {
+                PacesConnections = false,
+            },
             new RecordingHandler(static (c, f, _) => c.Send(f))
         );
         DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));

@@ -48,6 +48,21 @@ public sealed class BucketAdministrationTests(GatewayFixture s3) : GatewayTestBa
         Assert.Empty(await ListKeysAsync());
     }
 
+    [Fact]
+    public async Task An_interrupted_emptying_has_removed_no_delete_marker_before_all_older_versions()
+    {
+        await EnableVersioningAsync();
+        await PutAsync("k", "deleted");
+        await Client.DeleteObjectAsync(Name, "k");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        BucketEmptier emptier = new(bucket.Store, bucket.Record) { OnProgress = static _ => throw new IOException() };
+
+        await Assert.ThrowsAsync<IOException>(() => emptier.EmptyAsync(default));
+
+        Assert.True(Assert.Single((await Client.ListVersionsAsync(Name)).Versions).IsDeleteMarker);
+    }
+
     [Theory]
     [InlineData(1, true)]
     [InlineData(BucketClosure.LeaseMs, true)]
@@ -116,9 +131,14 @@ public sealed class BucketAdministrationTests(GatewayFixture s3) : GatewayTestBa
         Assert.Matches(@"S3 bucket\(s\), of which [1-9]\d* have object lock", poolRemoval.Error);
         Assert.Equal(3, (await ListKeysAsync()).Length);
 
-        // The versions keep their locks without the document, and each deletion checks them.
+        // Only the default retention goes with the document. The bucket still has object lock.
         await RunAsync("rm-document", "object-lock", "--override-locks", "--reason", "invalid");
-        ErrorAssert.Printed(ErrorCode.NotEmpty, await FailAsync("empty", Confirm, "--id", "s3-manager"), "1 locked");
+        ErrorAssert.Printed(ErrorCode.Refused, await FailAsync("empty", Confirm), "nothing was deleted");
+
+        // A version can be locked after the count, so each deletion checks the locks too.
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        await Assert.ThrowsAsync<S3Exception>(() => new BucketEmptier(bucket.Store, bucket.Record).EmptyAsync(default));
         Assert.Equal(["compliant"], await ListKeysAsync());
 
         await RunAsync("rm", withOverride);
@@ -142,7 +162,7 @@ public sealed class BucketAdministrationTests(GatewayFixture s3) : GatewayTestBa
             "ownershipControls",
             "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>"
         );
-        await AllowAnyoneAsync("s3:GetBucketLocation");
+        await AllowAnyoneAsync("s3:PutObject");
         await EnableVersioningAsync();
         string oldVersion = (await PutAsync("k", "old")).VersionId;
         await PutAsync("k", "new");
@@ -157,13 +177,19 @@ public sealed class BucketAdministrationTests(GatewayFixture s3) : GatewayTestBa
         await new BucketTransfer(bucket.Store, bucket.Record, user).ChangeOwnerAsync(default);
 
         Assert.Equal("AccessDenied", await GetErrorAsync(Client.GetObjectAsync(Name, "k")));
+        Assert.Equal("AccessDenied", await PostSignedFormAsync(Client));
         Assert.Contains($"cairn s3 bucket transfer {Name} {user}", await RunAsync("info"));
+
+        // A backup from this time must not give the previous owner its objects back.
+        bucket = await OpenBucketAsync(cluster, new());
+        Assert.Equal(["alice"], bucket.Store.Transfer.ExportBucket(bucket.Record).Settings.FormerOwners);
 
         string output = await RunAsync("transfer", user);
         Assert.Contains("passed on 3 ", output);
-        Assert.Contains("the policy allows s3:GetBucketLocation on * to *", output);
+        Assert.Contains("the policy allows s3:PutObject on * to *", output);
         Assert.Equal("AccessDenied", await GetErrorAsync(Client.GetObjectAsync(Name, "k", oldVersion)));
         Assert.Equal("AccessDenied", await GetErrorAsync(ListKeysAsync()));
+        await heir.DeleteBucketPolicyAsync(Name);
         Assert.Equal(
             "AccessDenied",
             await GetErrorAsync(Client.AbortMultipartUploadAsync(Name, "upload", upload.UploadId))

@@ -55,7 +55,7 @@ internal abstract class GatewayEndpoint(string address, int port, string directo
     }
 
     /// <param name="json">The output of <c>cairn s3 user create</c>.</param>
-    protected static AWSCredentials ParseCredentials(string json)
+    public static AWSCredentials ParseCredentials(string json)
     {
         JsonNode key = JsonNode.Parse(json)!;
         return new BasicAWSCredentials((string)key["access_key"]!, (string)key["secret_key"]!);

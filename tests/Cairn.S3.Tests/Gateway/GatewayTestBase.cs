@@ -114,6 +114,31 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
         return response.IsSuccessStatusCode ? "OK" : GetField(await response.Content.ReadAsStringAsync(), "Code");
     }
 
+    /// <summary>Uploads the object "form" with a form that a client has signed, and returns "OK" or the error code.</summary>
+    private protected async Task<string> PostSignedFormAsync(AmazonS3Client signer)
+    {
+        CreatePresignedPostResponse signed = await signer.CreatePresignedPostAsync(
+            new()
+            {
+                BucketName = Name,
+                Key = "form",
+                Expires = TimeProvider.System.GetUtcNow().UtcDateTime.AddHours(1),
+            }
+        );
+        using MultipartFormDataContent form = [];
+        foreach ((string name, string value) in signed.Fields)
+        {
+            form.Add(new StringContent(value), name);
+        }
+
+        form.Add(new ByteArrayContent(new byte[100]), "file", "file");
+        using HttpResponseMessage response = await Anonymous.PostAsync(
+            $"{signer.Config.ServiceURL.TrimEnd('/')}/{Name}",
+            form
+        );
+        return response.IsSuccessStatusCode ? "OK" : GetField(await response.Content.ReadAsStringAsync(), "Code");
+    }
+
     /// <summary>Stops sending a body once its first piece has been stored, and ends it after some other work.</summary>
     private protected async Task<string> PutWithPauseAsync(CairnClient cluster, Func<Task> meanwhile, string path = "k")
     {

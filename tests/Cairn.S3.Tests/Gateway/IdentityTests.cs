@@ -209,6 +209,30 @@ public sealed class IdentityTests(GatewayFixture s3) : GatewayTestBase(s3)
         await Assert.ThrowsAsync<S3Exception>(() => store.Identities.Roles.ImportAsync(roleDescription, default));
     }
 
+    [Fact]
+    public async Task A_role_is_not_imported_if_its_provider_accepts_other_tokens()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        IdentityStore identities = store.Identities;
+        ProviderRecord provider = new() { Issuer = $"https://{Name}.example.com", Audiences = { "cairn" } };
+        provider = await identities.Providers.AddAsync(provider, default);
+        RoleRecord role = new() { Name = Name, TrustPolicy = TrustPolicies.Create([], provider.Name, ["web"]) };
+        role = await identities.Roles.CreateAsync(role, reuseName: false, default);
+        RoleDescription description = await store.Transfer.ExportRoleAsync(role, default);
+        await identities.Roles.RemoveAsync(Name, Dependents.Remove, default);
+
+        await identities.Roles.ImportAsync(description, default);
+        await identities.Roles.RemoveAsync(Name, Dependents.Remove, default);
+
+        await identities.Providers.UpdateAsync(
+            provider.Name,
+            static changed => changed.Audiences.Add("other"),
+            default
+        );
+        await Assert.ThrowsAsync<S3Exception>(() => identities.Roles.ImportAsync(description, default));
+    }
+
     private static Task<PutObjectResponse> WriteAsync(AmazonS3Client client, string bucket) =>
         client.PutObjectAsync(
             new()

@@ -1,7 +1,10 @@
 using System.Net;
+using System.Net.Sockets;
+using System.Text;
 using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
+using Amazon.SecurityToken;
 
 namespace Cairn.S3.Tests.Gateway;
 
@@ -77,6 +80,58 @@ public sealed class RateLimitTests(GatewayFixture s3) : GatewayTestBase(s3)
             using HttpResponseMessage response = await Anonymous.GetAsync(gateway.GetUrl(isHttps: false));
             return response.StatusCode == HttpStatusCode.Forbidden;
         });
+    }
+
+    [Fact]
+    public async Task Unfinished_bodies_take_no_place_and_a_lack_of_anonymous_places_stops_neither_STS_nor_forms()
+    {
+        // Anonymous requests get one of the two places.
+        await using InProcessGateway gateway = new(S3.Cluster, 7500, "--max-requests", "2");
+        await gateway.StartAsync();
+        await AllowAnyoneAsync("s3:PutObject");
+        Uri url = new(gateway.GetUrl(isHttps: false));
+
+        // The gateway asks for each body, and gets none.
+        using Socket query = await StartRequestAsync(url, "POST /", from: "127.0.0.1");
+        using Socket form = await StartRequestAsync(url, $"POST /{Name}", from: "127.0.0.1");
+        using Socket upload = await StartRequestAsync(url, $"PUT /{Name}/k", from: "127.0.0.2");
+
+        AmazonSecurityTokenServiceConfig config = new() { ServiceURL = $"{url}", MaxErrorRetry = 0 };
+        using AmazonSecurityTokenServiceClient sts = new(S3.User, config);
+        await sts.GetSessionTokenAsync();
+
+        using AmazonS3Client client = gateway.Connect(S3.User);
+        Assert.Equal("OK", await PostSignedFormAsync(client));
+    }
+
+    /// <summary>Sends requests until one is refused, which needs a limit of one per second.</summary>
+    internal static async Task ExceedRequestRateAsync(AmazonS3Client client)
+    {
+        using CancellationTokenSource stop = new();
+        Task<string?>[] requests =
+        [
+            .. Enumerable.Range(0, 12).Select(_ => GetErrorAsync(client.ListBucketsAsync(stop.Token))),
+        ];
+        await WaitForSlowDownAsync(requests);
+        await stop.CancelAsync();
+        await Record.ExceptionAsync(() => Task.WhenAll(requests));
+    }
+
+    /// <summary>Sends the head of a request, and waits until the gateway asks for its body.</summary>
+    private static async Task<Socket> StartRequestAsync(Uri gateway, string request, string from)
+    {
+        Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        socket.Bind(new IPEndPoint(IPAddress.Parse(from), port: 0));
+        await socket.ConnectAsync(gateway.Host, gateway.Port);
+        string head =
+            $"{request} HTTP/1.1\r\nHost: {gateway.Authority}\r\nContent-Length: 1000\r\n"
+            + "Content-Type: multipart/form-data; boundary=b\r\nExpect: 100-continue\r\n\r\n";
+        await socket.SendAsync(Encoding.ASCII.GetBytes(head));
+
+        byte[] reply = new byte[100];
+        int length = await socket.ReceiveAsync(reply);
+        Assert.StartsWith("HTTP/1.1 100", Encoding.ASCII.GetString(reply, 0, length), StringComparison.Ordinal);
+        return socket;
     }
 
     private static async Task WaitForSlowDownAsync(Task<string?>[] requests)

@@ -142,6 +142,83 @@ public sealed class TemporaryCredentialTests(GatewayFixture s3) : GatewayTestBas
     }
 
     [Fact]
+    public async Task A_revocation_ends_all_sessions_even_if_its_clock_is_behind()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new() { GetNowMs = static () => 1000 }, default);
+        AWSCredentials admin = await CreateAdministratorAsync(store);
+        await PutAsync("k", "1");
+        await CreateRoleAsync(admin, TrustAdministrator());
+
+        for (int round = 0; round < 2; round++)
+        {
+            Credentials session = await AssumeRoleAsync(admin);
+            Assert.Null(await ReadWithAsync(session));
+            await store.Identities.Roles.RevokeSessionsAsync(Name, default);
+            Assert.Equal("AccessDenied", await ReadWithAsync(session));
+        }
+    }
+
+    [Fact]
+    public async Task A_role_frees_a_key_neither_from_its_expiry_nor_from_the_rate_limit_of_its_user()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        AWSCredentials admin = await CreateAdministratorAsync(store);
+        await CreateRoleAsync(admin, TrustAdministrator());
+        await store.Identities.AttachPolicyAsync(new(IdentityKind.Role, Name), "IAMFullAccess", default);
+        string user = $"admin{Name}";
+        Credentials session = await AssumeRoleAsync(await CreateKeyAsync(user, "--expires", "1d"));
+
+        string successor = Find(await CallAsync(session, "CreateAccessKey", $"UserName={user}"), "AccessKeyId");
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        Assert.NotEqual(0, (await view.FindKeyAsync(successor, default))!.ExpiresMs);
+
+        await S3.Cluster.CairnAsync("s3", "user", "set", user, "--max-request-rate", "1");
+        using AmazonS3Client client = S3.Gateways[1].Connect(session);
+        await RateLimitTests.ExceedRequestRateAsync(client);
+    }
+
+    [Fact]
+    public async Task A_key_whose_restriction_denies_STS_gets_no_session()
+    {
+        string policy = Path.Combine(S3.Cluster.DataDirectory, $"{Name}.json");
+        await File.WriteAllTextAsync(
+            policy,
+            """
+            {"Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"},
+              {"Effect": "Deny", "Action": "sts:*", "Resource": "*"}]}
+            """
+        );
+        using AmazonSecurityTokenServiceClient sts = ConnectToSts(await CreateKeyAsync("alice", "--policy", policy));
+
+        Assert.Equal("AccessDenied", await GetServiceErrorAsync(sts.GetSessionTokenAsync()));
+    }
+
+    [Fact]
+    public async Task A_denial_finds_a_user_and_a_role_by_the_ARNs_that_IAM_reports()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        AWSCredentials admin = await CreateAdministratorAsync(store);
+        await PutAsync("k", "1");
+        await CreateRoleAsync(admin, TrustAdministrator());
+        await store.Identities.Roles.UpdateAsync(Name, static role => role.Iam.Path = "/guests/", default);
+        Credentials session = await AssumeRoleAsync(admin);
+        await CallAsync(admin, "UpdateUser", $"UserName=admin{Name}", "NewPath=/guests/");
+
+        await AllowAnyoneAsync(
+            denied: """
+            "Action": "s3:GetObject", "Condition": {"StringLike": {"aws:PrincipalArn": "arn:aws:iam::000000000000:*/guests/*"}}
+            """
+        );
+
+        Assert.Equal("AccessDenied", await ReadWithAsync(admin));
+        Assert.Equal("AccessDenied", await ReadWithAsync(session));
+        Assert.Null(await ReadWithAsync(S3.User));
+    }
+
+    [Fact]
     public async Task Only_the_named_subject_of_the_named_provider_can_assume_a_role()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
@@ -226,6 +303,21 @@ public sealed class TemporaryCredentialTests(GatewayFixture s3) : GatewayTestBas
 
     private string Allow(string action, string keys = "*") =>
         $$"""{"Statement": {"Effect": "Allow", "Action": "{{action}}", "Resource": "arn:aws:s3:::{{Name}}/{{keys}}"} }""";
+
+    private string TrustAdministrator() => TrustPolicies.Create([$"admin{Name}"], provider: null, subjects: []);
+
+    private async Task<Credentials> AssumeRoleAsync(AWSCredentials user)
+    {
+        using AmazonSecurityTokenServiceClient sts = ConnectToSts(user);
+        AssumeRoleRequest request = new() { RoleArn = $"arn:aws:iam:::role/{Name}", RoleSessionName = "job" };
+        return (await sts.AssumeRoleAsync(request)).Credentials;
+    }
+
+    private async Task<AWSCredentials> CreateKeyAsync(string user, params string[] options)
+    {
+        string json = await S3.Cluster.CairnAsync(["s3", "key", "create", user, "--format", "json", .. options]);
+        return GatewayEndpoint.ParseCredentials(json);
+    }
 
     private AmazonSecurityTokenServiceClient ConnectToSts(AWSCredentials credentials) =>
         new(credentials, new AmazonSecurityTokenServiceConfig { ServiceURL = Url, MaxErrorRetry = 0 });

@@ -57,6 +57,8 @@ public sealed class IdentityRuleTests
     [InlineData(Provider, """{"StringLike": {"id.example.com/a:sub": "*"}}""", "every account")]
     [InlineData(Provider, """{"StringNotEquals": {"id.example.com/a:sub": "x"}}""", "every account")]
     [InlineData(Provider, """{"StringEqualsIfExists": {"id.example.com/a:team": "x"}}""", "every account")]
+    [InlineData(Provider, """{"StringEquals": {"id.example.com/a:aud": "cairn"}}""", "every account")]
+    [InlineData(Provider, """{"StringEquals": {"jwt:ISS": "https://id.example.com/a"}}""", "every account")]
     [InlineData(Provider, """{"Bool": {"aws:SecureTransport": "true"}}""", "every account")]
     [InlineData(Provider, """{"StringEquals": {"id.example.com/b:sub": "x"}}""", "not a claim")]
     [InlineData("\"*\"", """{"StringEquals": {"jwt:sub": "x"}}""", "every provider")]

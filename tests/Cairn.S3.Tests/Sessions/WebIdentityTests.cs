@@ -123,6 +123,21 @@ public sealed class WebIdentityTests : IDisposable
         }
     }
 
+    [Fact]
+    public async Task A_token_with_a_cached_key_does_not_wait_for_a_refresh_that_another_has_caused()
+    {
+        FakeTimeProvider time = new();
+        Task<SecurityKey[]> answer = Task.FromResult(ProviderDiscovery.ParseKeys(_issuer.KeySet));
+        ProviderKeyCache cache = new(_ => answer, (_, _) => { }, time);
+        await cache.GetAsync(Provider, "first", default);
+
+        answer = new TaskCompletionSource<SecurityKey[]>().Task;
+        time.Advance(TimeSpan.FromSeconds(10));
+
+        Assert.False(cache.GetAsync(Provider, "unknown", default).IsCompleted);
+        Assert.True(cache.GetAsync(Provider, "first", default).IsCompletedSuccessfully);
+    }
+
     private async Task<S3Error?> GetErrorAsync(string token)
     {
         try

@@ -25,6 +25,10 @@ public sealed class S3BucketAdmin
     /// <summary>With this length, the record still fits in the cluster log.</summary>
     private const int MaxReasonLength = 200;
 
+    /// <summary>A bucket can never lose object lock, so this takes the place of its removed document.</summary>
+    private const string ObjectLockWithoutDefault =
+        "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
+
     private const string OverrideAdvice = "an administrator can add --override-locks and --reason";
 
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(10);
@@ -87,8 +91,8 @@ public sealed class S3BucketAdmin
     /// <summary>Removes one stored document, such as a policy that is invalid or that locks everyone out.</summary>
     /// <param name="name">A key of <see cref="S3BucketDetails.Documents"/>.</param>
     /// <param name="lockOverrideReason">
-    /// Required for the document "object-lock"; see <see cref="S3DeletionOptions.LockOverrideReason"/>. The versions
-    /// keep the locks that they have.
+    /// Required for the document "object-lock"; see <see cref="S3DeletionOptions.LockOverrideReason"/>. The bucket
+    /// then loses only its default retention, and the versions keep their locks.
     /// </param>
     public Task<S3RemovedDocument> RemoveDocumentAsync(
         ResourceReference bucket,
@@ -128,6 +132,10 @@ public sealed class S3BucketAdmin
             {
                 text = GetRemovableDocument(current, name);
                 current.Documents.Remove(name);
+                if (name == CatalogTransfer.ObjectLockDocument)
+                {
+                    current.Documents[name] = ObjectLockWithoutDefault;
+                }
             }
         }
     }

@@ -133,7 +133,7 @@ internal sealed class S3IdentityReader(BucketStore store, CancellationToken toke
         if (holder is RoleRecord role)
         {
             string? owner = NullIfEmpty(role.BucketOwner);
-            S3RoleDetails details = new(role.TrustPolicy, role.MaxSessionSeconds, owner, ToTime(role.RevokedBeforeMs));
+            S3RoleDetails details = new(role.TrustPolicy, role.MaxSessionSeconds, owner, ToTime(role.RevokedMs));
             return identity with { Role = details };
         }
 

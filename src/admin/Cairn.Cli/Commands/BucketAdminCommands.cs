@@ -228,6 +228,8 @@ internal static class BucketAdminCommands
         {
             yield return $"  {access}";
         }
+
+        yield return "the policies of users, groups and roles still apply, and so do the grants to others in objects' ACLs";
     }
 
     private static IEnumerable<string> FormatDeletion(string verb, S3DeletionResult result)

@@ -24,7 +24,11 @@ internal static class BucketApi
         Require(owner is not null, AccessDenied, "Only a user, or a role that has an owner, can create a bucket.");
         string name = call.Request.Bucket;
         BucketNames.Validate(name);
-        Require(!HealthProbes.IsReservedName(name), InvalidBucketName, "This name is reserved for health checks.");
+
+        // Clients repeat the creation of their bucket, which may predate the reservation of its name.
+        bool isReserved =
+            HealthProbes.IsReservedName(name) && await call.View.FindBucketAsync(name, call.Token) is null;
+        Require(!isReserved, InvalidBucketName, "This name is reserved for health checks.");
 
         List<Pair>? requestedAcl = AccessControlList.FromHeaders(call.Request, owner, bucketOwner: owner);
         CreationOptions options = GetOptions(call.Request) | AccessControlList.Classify(requestedAcl, owner);

@@ -16,6 +16,13 @@ internal static class FormApi
     private const int MaxSectionHeaderBytes = 4096;
     private const int BufferBytes = 16 << 10;
 
+    /// <summary>Whether a request is a PostObject.</summary>
+    public static bool Matches(S3Request request)
+    {
+        bool isPostToBucket = request.Method == "POST" && request.Bucket != "" && request.Key == "";
+        return isPostToBucket && !request.Query.Keys.Any(S3Request.Subresources.Contains);
+    }
+
     /// <summary>
     /// Serves PostObject: reads the fields of the form, checks them against its signed policy, and stores its file.
     /// </summary>
@@ -31,6 +38,7 @@ internal static class FormApi
         signature?.SessionToken = fields.GetValueOrDefault(RequestSignature.SessionTokenHeader);
         await call.Authenticator.AuthenticateAsync(signature);
         await call.AdmitAsync();
+        S3Authorizer.RefuseFormerOwner(call.Config.Record, call.User);
         (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 
         ObjectRecord attributes = await AuthorizeAsPutAsync(call, fields);
@@ -152,15 +160,17 @@ internal static class FormApi
     )
     {
         string boundary = GetBoundary(call.Request);
-        call.Body.MarkRead();
-        MultipartReader reader = new(boundary, call.Http.Request.Body, BufferBytes)
-        {
-            HeadersLengthLimit = MaxSectionHeaderBytes,
-        };
+        FormStream body = new(call.Http.Request.Body);
+        MultipartReader reader = new(boundary, body, BufferBytes) { HeadersLengthLimit = MaxSectionHeaderBytes };
 
         try
         {
-            return await ReadSectionsAsync(reader, call.Token);
+            (Dictionary<string, string> Fields, FileMultipartSection File) form = await ReadSectionsAsync(
+                reader,
+                call.Token
+            );
+            body.HasReachedFile = true;
+            return form;
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or InvalidOperationException)
         {

@@ -41,6 +41,26 @@ internal sealed class S3Authenticator(S3Call call)
         call.Bucket?.Credential = Credential;
     }
 
+    /// <summary>Returns the permanent key that has signed the request, or that has obtained its session.</summary>
+    /// <returns>Null for an anonymous request, and for a session that was obtained with a provider's token.</returns>
+    public async ValueTask<AccessKeyRecord?> FindPermanentKeyAsync()
+    {
+        if (Credential is AccessKeyCredential permanent)
+        {
+            return permanent.Record;
+        }
+
+        SessionReference? origin = (Credential as SessionCredential)?.Session.Record.AccessKey;
+        if (origin is null)
+        {
+            return null;
+        }
+
+        AccessKeyRecord? key = await call.View.FindKeyAsync(origin.Name, call.Token);
+        Require(key?.Id == origin.Id, AccessDenied, "The access key of the session has been removed.");
+        return key;
+    }
+
     private async ValueTask<ICredential> VerifySessionAsync(RequestSignature signature, string token)
     {
         Session session = call.Gateway.Sessions.Open(signature.AccessKey, token);

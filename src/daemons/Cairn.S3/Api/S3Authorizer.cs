@@ -204,6 +204,13 @@ internal static class S3Authorizer
         Require(owner?.IsSuspended != true, UserSuspended, "The owner of the bucket is suspended.");
     }
 
+    /// <summary>Refuses the previous owner during a transfer, because some objects still name it.</summary>
+    public static void RefuseFormerOwner(BucketRecord record, string? user)
+    {
+        bool isFormerOwner = user is not null && record.FormerOwners.Contains(user);
+        Require(!isFormerOwner, AccessDenied, "The bucket has been transferred to another user.");
+    }
+
     /// <summary>Refuses a public ACL if the bucket blocks such ACLs.</summary>
     public static void RequireAclNotBlocked(S3Call call, List<Pair> grants)
     {

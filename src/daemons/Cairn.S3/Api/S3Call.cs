@@ -91,6 +91,19 @@ internal sealed class S3Call : IDisposable
         }
     }
 
+    /// <summary>
+    /// Receives the part of the body that has the credentials, and then admits the request for just long enough to
+    /// verify them.
+    /// </summary>
+    public async Task AdmitForIdentificationAsync()
+    {
+        await Body.PrefetchAsync();
+
+        // The client has chosen how long that took, so keys and policies may have changed meanwhile.
+        await RefreshViewAsync();
+        await AdmitAsync(WorkPrices.OfIdentifying);
+    }
+
     /// <summary>Charges the request's party for work, without waiting. Thread-safe.</summary>
     /// <param name="cost">A price from <see cref="WorkPrices"/>.</param>
     public void Charge(long cost) => Meter.Charge(new Work(cost));
@@ -112,10 +125,7 @@ internal sealed class S3Call : IDisposable
         BucketRecord record = await View.FindBucketAsync(name, Token) ?? throw S3Catalog.CreateNoSuchBucket(name);
         bool isSuspended = Gateway.Store.Catalog.IsSuspended(record);
         Require(!isSuspended, AccessDenied, "The bucket is suspended until an administrator has reviewed it.");
-
-        // Until a transfer has finished, some objects still name the previous owner.
-        bool isFormerOwner = User is not null && record.FormerOwners.Contains(User);
-        Require(!isFormerOwner, AccessDenied, "The bucket has been transferred to another user.");
+        S3Authorizer.RefuseFormerOwner(record, User);
 
         UserRecord? owner = await View.FindUserAsync(record.Owner, Token);
         S3Authorizer.CheckBucketOwner(record, owner, expectedOwner: Request[ownerHeader]);
@@ -194,8 +204,11 @@ internal sealed class S3Call : IDisposable
             return (Meter.Address, null);
         }
 
-        UserRecord? record = await View.FindUserAsync(User, Token);
-        return (new PartyId($"user {User}", IsUser: true), record);
+        // A user cannot escape its limits, or multiply its share, by assuming roles.
+        AccessKeyRecord? key = await Authenticator.FindPermanentKeyAsync();
+        string name = key?.User ?? User;
+        UserRecord? record = await View.FindUserAsync(name, Token);
+        return (new PartyId($"user {name}", IsUser: true), record);
     }
 
     public readonly record struct SourceVersion(Bucket Bucket, string Key, string Id);

@@ -6,6 +6,9 @@ namespace Cairn.S3.Api;
 /// <summary>Reads the body of a request, either as a verified stream or as a document of limited size.</summary>
 internal sealed class S3RequestBody(S3Call call)
 {
+    /// <summary>This covers a request for IAM or STS, and the fields of a form with all their headers.</summary>
+    public const int PrefetchBytes = QueryRequest.MaxBodyBytes;
+
     /// <summary>
     /// A longer document must be admitted as one of the few requests that may use megabytes of memory.
     /// </summary>
@@ -21,6 +24,9 @@ internal sealed class S3RequestBody(S3Call call)
 
     public long BytesReceived { get; set; }
 
+    /// <summary>Whether <see cref="PrefetchAsync"/> has found a body of at most <see cref="PrefetchBytes"/>.</summary>
+    public bool IsPrefetchedEntirely { get; private set; }
+
     /// <inheritdoc cref="PayloadVerifier(S3Request, ChunkSigner?, string?, bool)"/>
     public VerifiedBody Open(string? algorithm = null, bool hasChecksum = true)
     {
@@ -31,6 +37,27 @@ internal sealed class S3RequestBody(S3Call call)
 
     /// <summary>Records that the client has been asked to send the body.</summary>
     public void MarkRead() => IsRead = call.Http.Request.ContentLength != 0;
+
+    /// <summary>
+    /// Waits until the body has ended, or the server has more than <see cref="PrefetchBytes"/> of it, and consumes
+    /// nothing. The request has no place yet, so a slow client holds only a connection that can be evicted.
+    /// </summary>
+    public async Task PrefetchAsync()
+    {
+        MarkRead();
+        PipeReader source = call.Http.Request.BodyReader;
+        using CancellationTokenSource deadline = new(DocumentTimeout, call.Gateway.Time);
+        try
+        {
+            ReadResult read = await source.ReadAtLeastAsync(PrefetchBytes + 1, deadline.Token);
+            IsPrefetchedEntirely = read.Buffer.Length <= PrefetchBytes;
+            source.AdvanceTo(read.Buffer.Start);
+        }
+        catch (OperationCanceledException) when (deadline.IsCancellationRequested)
+        {
+            throw new S3Exception(RequestTimeout, "The body was not received in time.");
+        }
+    }
 
     /// <summary>Reads and verifies the entire body, and then checks that the request is still authorized.</summary>
     /// <param name="hasChecksum">False if a checksum in the headers is not that of the body.</param>
@@ -85,7 +112,7 @@ internal sealed class S3RequestBody(S3Call call)
         Require(BytesReceived <= maxBytes, MaxMessageLengthExceeded, $"The document is longer than {maxBytes} bytes.");
 
         // A long document needs a memory reservation. Only the first call waits for one.
-        if (BytesReceived > SmallDocumentBytes)
+        if (BytesReceived > SmallDocumentBytes && !IsPrefetchedEntirely)
         {
             await call.ReserveMemoryAsync(Math.Min(call.Http.Request.ContentLength ?? maxBytes, maxBytes));
         }

@@ -96,7 +96,15 @@ internal sealed class S3Gateway(
             S3CatalogView view = await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted);
             call = new S3Call(http, request, this, view);
             await call.Authenticator.AuthenticateAsync(signature);
-            await call.AdmitAsync();
+            bool hasCredentialsInBody = isQuery || (signature is null && FormApi.Matches(request));
+            if (hasCredentialsInBody)
+            {
+                await call.AdmitForIdentificationAsync();
+            }
+            else
+            {
+                await call.AdmitAsync();
+            }
 
             // A presigned URL has its x-amz-* headers in the query.
             request.HoistQuery();

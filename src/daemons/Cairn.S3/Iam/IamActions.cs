@@ -65,7 +65,7 @@ internal sealed class IamActions
 
     private static Target ForNew(string type, string nameParameter) =>
         ForArn([nameParameter, "Path"], query =>
-            IamXml.GetArn(type, new IamAttributes { Path = query.Find("Path") ?? "" }, query.Get(nameParameter))
+            Arns.ForIam(type, new IamAttributes { Path = query.Find("Path") ?? "" }, query.Get(nameParameter))
         );
 
     private static Target ForListing(string type) =>

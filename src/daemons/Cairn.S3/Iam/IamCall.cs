@@ -61,7 +61,7 @@ internal sealed class IamCall(S3Call call, QueryRequest query, IamResource resou
             Tags = { query.GetTags() },
         };
 
-    public bool IsInListedPath(IamAttributes? iam) => IamXml.GetPath(iam).HasPrefix(query.Find("PathPrefix") ?? "/");
+    public bool IsInListedPath(IamAttributes? iam) => Arns.GetPath(iam).HasPrefix(query.Find("PathPrefix") ?? "/");
 
     /// <summary>Returns one page of a short list, in the order of the names.</summary>
     public Task<IamPage> ListAsync<T>(IEnumerable<T> items, Func<T, string> getName, Func<T, Task<object?>> describe) =>

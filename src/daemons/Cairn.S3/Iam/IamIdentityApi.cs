@@ -42,7 +42,7 @@ internal static class IamIdentityApi
             return;
         }
 
-        string arn = IamXml.GetArn(identity.KindName, new IamAttributes { Path = path }, name);
+        string arn = Arns.ForIam(identity.KindName, new IamAttributes { Path = path }, name);
         AccessRequest asked = call.S3.PolicyContext.CreateRequest(call.S3.Caller, $"iam:{call.Query.Action}", arn);
         QueryApi.RequireAllowed(AccessEvaluator.Decide(asked), asked);
         await call.Identities.UpdateAttributesAsync(identity, iam => iam.Path = path, call.Token);

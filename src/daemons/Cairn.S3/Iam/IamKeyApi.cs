@@ -9,9 +9,9 @@ internal static class IamKeyApi
 {
     public static async Task<XElement?[]> CreateAsync(IamCall call)
     {
-        // A key that creates another for its own user must not thereby shed its restriction or its expiry.
-        ICredential creator = call.S3.Authenticator.Credential!;
-        AccessKeyRecord? creatingKey = (creator as AccessKeyCredential)?.Record;
+        // A key that creates another for its own user must not thereby shed its restriction or its expiry, even if
+        // it has assumed a role for that.
+        AccessKeyRecord? creatingKey = await call.S3.Authenticator.FindPermanentKeyAsync();
         AccessKeyRecord? predecessor = creatingKey?.User == call.Holder.Name ? creatingKey : null;
 
         ServiceKey serviceKey = await call.S3.Gateway.Keyring.GetCurrentAsync(call.Token);
@@ -20,7 +20,7 @@ internal static class IamKeyApi
         {
             Restriction = predecessor?.Restriction ?? "",
             ExpiresMs = predecessor?.ExpiresMs ?? 0,
-            CreatedBy = GetOrigin(creator),
+            CreatedBy = GetOrigin(call.S3.Authenticator.Credential!),
         };
         AccessKeyRecord created = await call.Store.Users.AddKeyAsync(call.Reference, key, call.Token);
         return [Element("AccessKey", IamXml.Describe(key.Id, created), Element("SecretAccessKey", secret))];

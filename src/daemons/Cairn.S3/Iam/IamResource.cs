@@ -28,7 +28,7 @@ internal sealed record IamResource(string Arn, IMessage? Record = null, S3Except
 
         string type = new IdentityReference(kind, name).KindName;
         return new IamResource(
-            IamXml.GetArn(type, iam: null, name),
+            Arns.ForIam(type, iam: null, name),
             Absence: IdentityRules.CreateNoSuchEntity(type, name)
         );
     }

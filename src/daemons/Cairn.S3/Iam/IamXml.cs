@@ -11,19 +11,13 @@ internal static class IamXml
 
     public const string ProviderPrefix = Arns.IamPrefix + "oidc-provider/";
 
-    public static string GetPath(IamAttributes? iam) => string.IsNullOrEmpty(iam?.Path) ? "/" : iam.Path;
-
     public static bool IsBuiltIn(ManagedPolicyRecord policy) => BuiltInPolicies.Find(policy.Name) is not null;
 
-    /// <param name="type">Such as user.</param>
-    public static string GetArn(string type, IamAttributes? iam, string name) =>
-        $"{Arns.IamPrefix}{type}{GetPath(iam)}{name}";
-
     public static string GetArn(IPolicyHolder holder) =>
-        GetArn(IdentityReference.Of(holder).KindName, holder.Iam, holder.Name);
+        Arns.ForIam(IdentityReference.Of(holder).KindName, holder.Iam, holder.Name);
 
     public static string GetArn(ManagedPolicyRecord policy) =>
-        IsBuiltIn(policy) ? $"{BuiltInPrefix}policy/{policy.Name}" : GetArn("policy", policy.Iam, policy.Name);
+        IsBuiltIn(policy) ? $"{BuiltInPrefix}policy/{policy.Name}" : Arns.ForIam("policy", policy.Iam, policy.Name);
 
     public static string GetVersionId(ManagedPolicyRecord policy) => $"v{policy.Version}";
 
@@ -57,7 +51,7 @@ internal static class IamXml
         XElement?[] common =
         [
             .. Identify(holder),
-            Element("Path", GetPath(holder.Iam)),
+            Element("Path", Arns.GetPath(holder.Iam)),
             Element("Arn", GetArn(holder)),
             DescribeCreation(holder.Iam),
             DescribeTags(holder.Iam),
@@ -81,7 +75,7 @@ internal static class IamXml
             Element("PolicyName", policy.Name),
             Element("PolicyId", policy.Id),
             Element("Arn", GetArn(policy)),
-            Element("Path", GetPath(policy.Iam)),
+            Element("Path", Arns.GetPath(policy.Iam)),
             Element("DefaultVersionId", GetVersionId(policy)),
             Element("AttachmentCount", attachments),
             Element("PermissionsBoundaryUsageCount", 0),

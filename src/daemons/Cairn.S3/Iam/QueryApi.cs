@@ -29,11 +29,9 @@ internal static class QueryApi
     /// <summary>Reads a request, and selects its operation.</summary>
     public static async Task<S3Operation> RouteAsync(S3Call call)
     {
+        Require(call.Body.IsPrefetchedEntirely, MaxMessageLengthExceeded, "The body can have 64 KiB.");
         byte[] body = await call.Body.ReadDocumentAsync(QueryRequest.MaxBodyBytes);
         QueryRequest query = new(call.Request, body);
-
-        // A reservation for a long body belongs to the anonymous requests, and must not cover the work of a user.
-        call.ReleaseMemory();
         QueryAction action = StsApi.Actions.GetValueOrDefault(query.Action)
             ?? IamActions.All.GetValueOrDefault(query.Action)
             ?? throw new S3Exception(
@@ -45,7 +43,7 @@ internal static class QueryApi
 
     public static Task WriteErrorAsync(HttpResponse response, S3Exception failure, string requestId)
     {
-        response.StatusCode = failure.HttpStatus;
+        response.StatusCode = QueryResponse.GetStatus(failure);
         byte[] document = QueryResponse.FormatError(failure, requestId);
         return S3Response.WriteAsync(response, document, QueryResponse.ContentType, Declaration);
     }
@@ -65,8 +63,6 @@ internal static class QueryApi
 
     private static async Task RunAsync(S3Call call, QueryRequest query, QueryAction action)
     {
-        // The client has chosen how long its body took, so keys and policies may have changed meanwhile.
-        await call.RefreshViewAsync();
         if (action.NeedsSignature)
         {
             await call.Authenticator.AuthenticateAsync(query.ParseSignature(action.Service, call.NowMs));

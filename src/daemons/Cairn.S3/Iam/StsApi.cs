@@ -107,7 +107,7 @@ internal static class StsApi
 
         string name = call.User!;
         UserRecord? user = await call.View.FindUserAsync(name, call.Token);
-        string arn = $"arn:aws:iam::{Arns.Account}:user{IamXml.GetPath(user?.Iam)}{name}";
+        string arn = $"arn:aws:iam::{Arns.Account}:user{Arns.GetPath(user?.Iam)}{name}";
         return [Element("UserId", name), account, Element("Arn", arn)];
     }
 
@@ -117,13 +117,12 @@ internal static class StsApi
     private static XElement IssueForUser(S3Call call, QueryRequest query, int defaultSeconds)
     {
         AccessKeyCredential key = GetAccessKey(call);
-        Caller user = call.Caller with { Restrictions = [] };
         AccessRequest asked = call.PolicyContext.CreateRequest(
-            user,
+            call.Caller,
             "sts:GetSessionToken",
-            $"{Arns.IamPrefix}user/{user.Name}"
+            $"{Arns.IamPrefix}user/{call.User}"
         );
-        if (AccessEvaluator.Decide(asked) == AccessDecision.Denied)
+        if (AccessEvaluator.IsExplicitlyDenied(asked, bucket: null))
         {
             throw QueryApi.CreateAccessDenied(asked.Action.Name);
         }
@@ -160,10 +159,8 @@ internal static class StsApi
 
         SessionRecord session = StartSession(call, query, RoleDirectory.DefaultSessionSeconds, role.MaxSessionSeconds);
         session.Role = new SessionReference { Name = role.Name, Id = role.Id };
+        session.RoleRevokedMs = role.RevokedMs;
         session.Name = sessionName;
-
-        // This session is later than the last revocation, even if the clock of that command was ahead.
-        session.IssuedMs = Math.Max(session.IssuedMs, role.RevokedBeforeMs + 1);
         return session;
     }
 

@@ -249,9 +249,18 @@ internal sealed class RequestLimiter : IDisposable
     {
         long allowedBytes = IdleSocketBytes + (_scheduler.InProgress * SocketBytesPerRequest);
         long excessBytes = _sockets.RentedBytes - allowedBytes;
-        if (excessBytes > 0)
+        if (excessBytes <= 0)
         {
-            _connections.EvictIdle(1 + (int)(excessBytes / SocketBytesPerRequest));
+            return;
+        }
+
+        int wanted = 1 + (int)(excessBytes / SocketBytesPerRequest);
+        int evicted = _connections.EvictIdle(wanted);
+
+        // An attacker with many addresses can look like many ordinary clients.
+        if (evicted < wanted && excessBytes > IdleSocketBytes)
+        {
+            _connections.EvictOldestIdle(wanted - evicted);
         }
     }
 

@@ -60,17 +60,12 @@ internal sealed class RequestMeter
 
     public static RequestMeter Of(HttpContext http) => http.Features.GetRequiredFeature<RequestMeter>();
 
-    /// <summary>Waits until the request may start. If it has already started for another party, it leaves that one.</summary>
+    /// <summary>Waits until the request may start. If it already has a place, it gives that up first.</summary>
     /// <param name="user">The record with the party's own limits, or null.</param>
     /// <returns>Whether it has had to wait.</returns>
     /// <exception cref="S3Exception">SlowDown.</exception>
     public async ValueTask<bool> AdmitAsync(PartyId party, UserRecord? user, Work work)
     {
-        if (_isAdmitted && _party == party)
-        {
-            return false;
-        }
-
         Finish();
         _party = party;
         RequestLimiter.Admission admission = await _limiter.AdmitAsync(

@@ -46,15 +46,12 @@ internal static class WorkPrices
     private const long PolicyStepsPerUnit = 50;
     private const long Mebibyte = 1 << 20;
 
+    /// <summary>The work of parsing a body that has the credentials of its request. The rest is charged afterward.</summary>
+    public static Work OfIdentifying => new(Request, Requests: 1) { IsBrief = true };
+
     /// <summary>Returns what is known about the work of a request before it starts.</summary>
     public static Work OfRequest(S3Request request)
     {
-        // The action of a request for IAM or STS is in its body, and is charged later.
-        if (QueryRequest.Matches(request))
-        {
-            return new Work(Request, Requests: 1);
-        }
-
         bool isRead = request.Method is "GET" or "HEAD" or "OPTIONS";
         bool isForService = request.Bucket == "";
         if (isRead)

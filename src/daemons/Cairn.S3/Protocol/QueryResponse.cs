@@ -35,6 +35,10 @@ internal static class QueryResponse
         return FormatXml(response, StsNamespace);
     }
 
+    /// <summary>Returns the status of an error. Unlike S3, IAM and STS answer a bad session token with 403.</summary>
+    public static int GetStatus(S3Exception failure) =>
+        failure.Error is InvalidToken or ExpiredToken ? StatusCodes.Status403Forbidden : failure.HttpStatus;
+
     /// <summary>Formats a list, whose items are all named member.</summary>
     public static XElement Members<T>(string name, IEnumerable<T> items, Func<T, object> describe) =>
         Element(name, items.Select(item => Element("member", describe(item))));

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.IdentityModel.Tokens;
 
 namespace Cairn.S3.Sessions;
@@ -59,13 +60,13 @@ internal sealed class ProviderKeyCache(
             Attempt? latest = _attempts.Find(provider.Name);
 
             // The keys of a provider are forgotten when its record changes.
-            Task<Outcome>? known = latest is not null && latest.Provider.Equals(provider) ? latest.Outcome : null;
-            if (known is { IsCompleted: false })
+            Attempt? known = latest is not null && latest.Provider.Equals(provider) ? latest : null;
+            if (known is not null && !known.Outcome.IsCompleted)
             {
-                return known;
+                return CanSkipWait(known.Previous, keyId) ? Task.FromResult(known.Previous) : known.Outcome;
             }
 
-            Outcome? previous = known is { IsCompletedSuccessfully: true } ? known.Result : null;
+            Outcome? previous = known?.Outcome.IsCompletedSuccessfully == true ? known.Outcome.Result : null;
             if (previous is not null && !IsRefreshDue(previous, keyId))
             {
                 return Task.FromResult(previous);
@@ -73,16 +74,20 @@ internal sealed class ProviderKeyCache(
 
             // The attempt runs outside of the lock. It cannot be canceled, because requests share it.
             Task<Outcome> started = Task.Run(() => RefreshAsync(provider, previous));
-            _attempts.Add(provider.Name, new Attempt(provider, started));
+            _attempts.Add(provider.Name, new Attempt(provider, started, previous));
             return started;
         }
     }
 
-    private bool IsRefreshDue(Outcome outcome, string keyId)
-    {
-        bool isSufficient = outcome.Has(keyId) && time.GetElapsedTime(outcome.Received) < RefreshInterval;
-        return !isSufficient && time.GetElapsedTime(outcome.Ended) >= RetryInterval;
-    }
+    private bool IsSufficient(Outcome outcome, string keyId) =>
+        outcome.Has(keyId) && time.GetElapsedTime(outcome.Received) < RefreshInterval;
+
+    private bool IsRefreshDue(Outcome outcome, string keyId) =>
+        !IsSufficient(outcome, keyId) && time.GetElapsedTime(outcome.Ended) >= RetryInterval;
+
+    /// <summary>Whether a request does not need the attempt in progress, or that one will probably fail too.</summary>
+    private bool CanSkipWait([NotNullWhen(true)] Outcome? previous, string keyId) =>
+        previous is not null && (IsSufficient(previous, keyId) || previous.Failure is not null);
 
     private async Task<Outcome> RefreshAsync(ProviderRecord provider, Outcome? previous)
     {
@@ -99,7 +104,7 @@ internal sealed class ProviderKeyCache(
         }
     }
 
-    private sealed record Attempt(ProviderRecord Provider, Task<Outcome> Outcome);
+    private sealed record Attempt(ProviderRecord Provider, Task<Outcome> Outcome, Outcome? Previous);
 
     /// <param name="Keys">Those of the last attempt that has succeeded.</param>
     /// <param name="Received">The timestamp of that attempt.</param>

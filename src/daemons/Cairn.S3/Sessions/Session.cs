@@ -24,7 +24,6 @@ internal sealed class Session
         if (record.Role is not null)
         {
             _attributes["aws:PrincipalType"] = ["AssumedRole"];
-            _attributes["aws:PrincipalArn"] = [$"{Arns.IamPrefix}role/{record.Role.Name}"];
             _attributes["aws:userid"] = [GetUserId(record)];
         }
 
@@ -98,7 +97,12 @@ internal sealed class Session
     {
         RoleRecord? role = await view.FindRoleAsync(Record.Role.Name, token);
         RequireNotRevoked(role is not null && role.Id == Record.Role.Id, "its role has been removed");
-        RequireNotRevoked(Record.IssuedMs > role.RevokedBeforeMs, "the sessions of its role have been revoked");
+        RequireNotRevoked(Record.RoleRevokedMs == role.RevokedMs, "the sessions of its role have been revoked");
+
+        Dictionary<string, string[]> attributes = new(_attributes, StringComparer.OrdinalIgnoreCase)
+        {
+            [Caller.ArnKey] = [Arns.ForIam("role", role.Iam, role.Name)],
+        };
 
         string name = $"role/{role.Name}";
         return new Caller
@@ -108,7 +112,7 @@ internal sealed class Session
             BucketOwner = role.BucketOwner == "" ? null : role.BucketOwner,
             Policies = await Callers.GetPoliciesAsync(view, role.Policies, token),
             Restrictions = restrictions,
-            Attributes = _attributes,
+            Attributes = attributes,
         };
     }
 }

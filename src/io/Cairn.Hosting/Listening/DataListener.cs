@@ -446,7 +446,10 @@ public sealed class DataListener : IAsyncDisposable
         ConfigureSocket(socket);
         LoopChannel channel = new(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout };
         bool wasDelayed = false;
-        Handshaker handshaker = new(channel, remote, _options) { BeforeReply = _options.PacesConnections ? PaceAsync : null };
+        Handshaker handshaker = new(channel, remote, _options)
+        {
+            BeforeReply = _options.PacesConnections ? PaceAsync : null,
+        };
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);

@@ -196,15 +196,28 @@ public sealed class BucketEmptier(BucketStore store, BucketRecord record)
     /// <returns>The number of versions that stay because they are locked.</returns>
     private async Task<long> DeleteVersionsAsync(CancellationToken token)
     {
+        // Removing the latest version of a key first would make older data current again, and for good after a kill.
+        if (record.Versioning != Versioning.Unversioned)
+        {
+            await DeleteVersionsAsync(static item => !item.IsLatest, token);
+        }
+
+        return await DeleteVersionsAsync(static _ => true, token);
+    }
+
+    /// <returns>The number of selected versions that stay because they are locked.</returns>
+    private async Task<long> DeleteVersionsAsync(Func<ListedItem, bool> isSelected, CancellationToken token)
+    {
         long lockedVersions = 0;
         await foreach (
             IReadOnlyList<ListedItem> page in BucketWalk.ListPagesAsync(_bucket, ListingKind.Versions, token)
         )
         {
             await RenewClosureAsync(token);
-            long deleted = await BucketWalk.ChangeEachAsync(page, DeleteAsync);
+            ListedItem[] selected = [.. page.Where(isSelected)];
+            long deleted = await BucketWalk.ChangeEachAsync(selected, DeleteAsync);
             DeletedVersions += deleted;
-            lockedVersions += page.Count - deleted;
+            lockedVersions += selected.Length - deleted;
             await OnProgress(DeletedVersions);
         }
 

@@ -84,7 +84,7 @@ public static class Callers
         || a.Select(static policy => policy.Document).SequenceEqual(b.Select(static policy => policy.Document));
 
     private static Caller CreateCaller(UserRecord user) =>
-        Caller.ForUser(user.Name) with
+        Caller.ForUser(user.Name, user.Iam) with
         {
             HasOwnerRights = !user.IsPolicyOnly,
         };

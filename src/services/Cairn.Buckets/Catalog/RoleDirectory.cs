@@ -67,7 +67,8 @@ public sealed class RoleDirectory(BucketStore store)
             bool hasSameRights = await RightsDigest.MatchesAsync(store.Catalog, settings, description.Rights, token);
             IdentityRules.Require(
                 hasSameRights,
-                "A policy of the role is missing, or differs from its backup; create the role with 'cairn s3 role create'."
+                "A policy or an identity provider of the role is missing, or differs from its backup; "
+                    + "create the role with 'cairn s3 role create'."
             );
 
             IdentityEditor editor = new(store);
@@ -97,7 +98,7 @@ public sealed class RoleDirectory(BucketStore store)
 
     /// <summary>Revokes the sessions that have been issued up to now.</summary>
     public Task<RoleRecord> RevokeSessionsAsync(ResourceReference name, CancellationToken token) =>
-        UpdateAsync(name, role => role.RevokedBeforeMs = store.NowMs, token);
+        UpdateAsync(name, role => role.RevokedMs = Math.Max(store.NowMs, role.RevokedMs + 1), token);
 
     /// <summary>Removes a role, which ends its sessions. The name is recorded, so that it is not reused by accident.</summary>
     /// <param name="dependents">What happens if it has policies.</param>

@@ -146,6 +146,9 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
         to.Notifications.Add(from.Notifications);
         to.Documents.Clear();
         to.Documents.Add(from.Documents);
+
+        // The versions of an unfinished transfer still name those users. Only the end of a transfer removes them here.
+        to.FormerOwners.Add([.. from.FormerOwners.Except(to.FormerOwners).Where(user => user != to.Owner)]);
     }
 
     private static void RequireCompatible(BucketRecord current, BucketRecord wanted)

@@ -1,12 +1,14 @@
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Policies;
 
 namespace Cairn.Buckets.Export;
 
 /// <summary>
 /// A digest of all policies that apply to a user or a role. A description refers to groups and policies by name, and
-/// the digest shows whether those names mean the same in the cluster into which it is imported.
+/// the digest shows whether those names mean the same in the cluster into which it is imported. For a role, it also
+/// covers which tokens its identity providers accept.
 /// </summary>
 internal static class RightsDigest
 {
@@ -48,6 +50,14 @@ internal static class RightsDigest
             parts.Add("policy-only");
         }
 
+        if (holder is RoleRecord role)
+        {
+            foreach (string name in TrustPolicies.ListProviders(Callers.GetTrustPolicy(role)))
+            {
+                parts.Add(Hash(await view.FindProviderAsync(name, token)));
+            }
+        }
+
         return parts.Count == 0 ? "" : Hash(string.Join(' ', parts));
     }
 
@@ -61,6 +71,17 @@ internal static class RightsDigest
     {
         S3CatalogView view = await catalog.GetViewAsync();
         return digest != Unknown && digest == await ComputeAsync(view, holder, token);
+    }
+
+    private static string Hash(ProviderRecord? provider)
+    {
+        if (provider is null)
+        {
+            return "missing-provider";
+        }
+
+        string[] settings = [provider.Issuer, provider.Keys, provider.CaCertificates, .. provider.Audiences];
+        return Hash(string.Join(' ', settings.Select(Hash)));
     }
 
     private static string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));

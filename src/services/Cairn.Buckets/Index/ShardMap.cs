@@ -224,16 +224,32 @@ internal sealed class ShardMap(
 
     /// <summary>Runs an operation on a shard.</summary>
     /// <returns>Null if a condition failed, or the shard does not exist, or it does and was to be created.</returns>
+    /// <exception cref="S3Exception">The shard's PG does not answer, and many operations are waiting for it.</exception>
     public async Task<OperationResult?> TryAsync(string id, ObjectOperation operation, CancellationToken token)
     {
+        string name = GetName(id);
+        PgQueue queue = outages.GetQueue(name);
+        if (!queue.TryEnter(outages.NowMs))
+        {
+            throw new S3Exception(S3Error.ServiceUnavailable, "This part of the bucket's index is not responding.");
+        }
+
+        bool isAnswered = false;
         try
         {
-            return await pool.OperateAsync(GetName(id), operation, token);
+            OperationResult result = await pool.OperateAsync(name, operation, token);
+            isAnswered = true;
+            return result;
         }
         catch (CairnException e)
             when (e is ConditionFailedException || e.Status is CairnStatus.NotFound or CairnStatus.Exists)
         {
+            isAnswered = true;
             return null;
+        }
+        finally
+        {
+            queue.Leave(isAnswered, outages.NowMs);
         }
     }
 

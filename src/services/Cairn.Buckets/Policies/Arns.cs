@@ -14,6 +14,13 @@ public static class Arns
     public static string ForS3(string bucket, string key = "") =>
         key.Length == 0 ? S3Prefix + bucket : $"{S3Prefix}{bucket}/{key}";
 
+    /// <summary>Returns the ARN of a user, a group, a role or a policy, which includes its path.</summary>
+    public static string ForIam(string type, IamAttributes? iam, string name) =>
+        $"{IamPrefix}{type}{GetPath(iam)}{name}";
+
+    /// <summary>Returns the path of a user, a group, a role or a policy. It starts and ends with a slash.</summary>
+    public static string GetPath(IamAttributes? iam) => string.IsNullOrEmpty(iam?.Path) ? "/" : iam.Path;
+
     /// <summary>Removes <see cref="Account"/> from an ARN of IAM or STS. Any other text is returned as it is.</summary>
     public static string Normalize(string arn)
     {

@@ -5,6 +5,9 @@ namespace Cairn.Buckets.Policies;
 /// <summary>Who makes a request, and the policies that belong to that identity and to its credential.</summary>
 public sealed record Caller
 {
+    /// <summary>The condition key that has the ARN of the user or of the role.</summary>
+    public const string ArnKey = "aws:PrincipalArn";
+
     public static readonly Caller Anonymous = new()
     {
         Name = null,
@@ -44,7 +47,7 @@ public sealed record Caller
     public IReadOnlyDictionary<string, string[]> Attributes { get; init; } = ReadOnlyDictionary<string, string[]>.Empty;
 
     /// <summary>Returns a user who has owner rights and no policies.</summary>
-    public static Caller ForUser(string name) =>
+    public static Caller ForUser(string name, IamAttributes? iam = null) =>
         new()
         {
             Name = name,
@@ -55,7 +58,7 @@ public sealed record Caller
                 ("aws:username", name),
                 ("aws:userid", name),
                 ("aws:PrincipalType", "User"),
-                ("aws:PrincipalArn", $"{Arns.IamPrefix}user/{name}")
+                (ArnKey, Arns.ForIam("user", iam, name))
             ),
         };
 

@@ -81,7 +81,7 @@ public static class ConditionKeys
     private static readonly ConditionKey[] Table =
     [
         // These describe the caller.
-        OfCaller("aws:PrincipalArn", ConditionType.String),
+        OfCaller(Caller.ArnKey, ConditionType.String),
         OfCaller("aws:PrincipalType", ConditionType.String),
         OfCaller("aws:TokenIssueTime", ConditionType.Date),
         OfCaller("aws:userid", ConditionType.String),

@@ -43,16 +43,19 @@ internal sealed class PolicyCondition
             throw Policy.CreateError($"The condition on {key} has no values.");
         }
 
+        // The ARNs of requests have no account.
+        if (_operator.Comparison == Comparison.Arn || Key.Pattern == Caller.ArnKey)
+        {
+            values = Array.ConvertAll(values, Arns.Normalize);
+        }
+
         switch (_operator.Comparison)
         {
             case Comparison.Equal or Comparison.EqualIgnoringCase:
                 _patterns = Array.ConvertAll(values, WildcardPattern.ParseExact);
                 break;
-            case Comparison.Like:
+            case Comparison.Like or Comparison.Arn:
                 _patterns = Array.ConvertAll(values, static value => WildcardPattern.Parse(value));
-                break;
-            case Comparison.Arn:
-                _patterns = Array.ConvertAll(values, static value => WildcardPattern.Parse(Arns.Normalize(value)));
                 break;
             case Comparison.Number or Comparison.Date:
                 _numbers = Array.ConvertAll(values, value => ParseOrdered(value) ?? throw CreateInvalidValue(value));
@@ -135,7 +138,7 @@ internal sealed class PolicyCondition
             }
 
             // A policy variable stands for the name of any user who makes the request.
-            bool isIdentity = Key.Pattern is "aws:userid" or "aws:username" or "aws:PrincipalArn";
+            bool isIdentity = Key.Pattern is "aws:userid" or "aws:username" or Caller.ArnKey;
             bool isExact = _operator.Comparison is Comparison.Equal or Comparison.Arn or Comparison.Like;
             return isIdentity && isExact && !Values.Any(static value => value.AsSpan().ContainsAny("*?$"));
         }

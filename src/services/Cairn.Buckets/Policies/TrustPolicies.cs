@@ -9,6 +9,9 @@ public static class TrustPolicies
 
     private static readonly PolicyAction AssumeWithToken = PolicyActions.Get("sts:AssumeRoleWithWebIdentity");
 
+    /// <summary>These claims describe the token, and can be the same for all accounts of a provider.</summary>
+    private static readonly string[] ClaimsOfToken = ["aud", "exp", "iat", "iss", "nbf"];
+
     /// <summary>Returns a policy that trusts some users, and some subjects of an identity provider.</summary>
     /// <param name="provider">The name of the provider, or null.</param>
     /// <param name="subjects">Values of the claim sub, in which * and ? are wildcards.</param>
@@ -47,6 +50,9 @@ public static class TrustPolicies
         }
     }
 
+    /// <summary>Lists the identity providers that a policy names.</summary>
+    internal static IEnumerable<string> ListProviders(Policy trust) => trust.Statements.SelectMany(ListProviders);
+
     private static JsonObject Allow(string action, JsonObject principal) =>
         new()
         {
@@ -64,6 +70,17 @@ public static class TrustPolicies
 
     private static bool IsClaimOf(PolicyCondition condition, string provider) =>
         condition.KeyName.StartsWith($"{provider}:", StringComparison.OrdinalIgnoreCase);
+
+    private static bool SelectsAccounts(PolicyCondition condition, string provider)
+    {
+        if (!condition.RequiresListedValue || !IsClaimOf(condition, provider))
+        {
+            return false;
+        }
+
+        string claim = condition.KeyName[(provider.Length + 1)..];
+        return !ClaimsOfToken.Contains(claim, StringComparer.OrdinalIgnoreCase);
+    }
 
     private static string? FindForeignClaim(PolicyStatement statement)
     {
@@ -95,11 +112,12 @@ public static class TrustPolicies
         foreach (string provider in ListProviders(statement))
         {
             bool isRestricted = statement.Conditions.Any(condition =>
-                condition.RequiresListedValue && (IsClaimOf(condition, provider) || IsClaimOf(condition, "jwt"))
+                SelectsAccounts(condition, provider) || SelectsAccounts(condition, "jwt")
             );
             if (!isRestricted)
             {
-                return $"It would admit every account of {provider}. Add a condition on a claim, such as {provider}:sub.";
+                return $"It would admit every account of {provider}. "
+                    + $"Add a condition on a claim that identifies accounts, such as {provider}:sub.";
             }
         }
 
