@@ -24,6 +24,9 @@ REQUESTS_PER_POLICY = 30
 OWNER_KEY = Credentials(os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"])
 USER_KEY = Credentials(USER, "the-secret-of-the-tester")
 KEYS = ["a", "ab", "pub/a", "pub/b.txt", "pub/x/a.txt", "tester/a"]
+
+# Only these are deleted, so that the others remain. A policy may keep even the owner from writing them again.
+MISSING_KEYS = ["ac", "b", "pub/c", "pub/c.txt", "pub/x/ac.txt", "tester/c"]
 TAGGING = b"<Tagging><TagSet><Tag><Key>team</Key><Value>red</Value></Tag></TagSet></Tagging>"
 
 OBJECT_ACTIONS = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:GetObjectTagging", "s3:PutObjectTagging"]
@@ -83,8 +86,6 @@ class Server:
         query = urllib.parse.urlencode(request.query)
         status, text = self.send(key, request.method, f"{path}?{query}".rstrip("?"), request.headers, request.body)
         assert status < 300 or status == 403, f"{self.url}: {request}: {status} {text}"
-        if request.method == "DELETE" and status < 300:
-            self.require("PUT", path, b"data")
         return status < 300
 
 
@@ -202,7 +203,7 @@ def create_request():
         [
             Request("s3:GetObject", "GET", key, {}, headers, b""),
             Request("s3:PutObject", "PUT", key, {}, {**headers, **storage_class}, b"data"),
-            Request("s3:DeleteObject", "DELETE", key, {}, headers, b""),
+            Request("s3:DeleteObject", "DELETE", random.choice(MISSING_KEYS), {}, headers, b""),
             Request("s3:GetObjectTagging", "GET", key, {"tagging": ""}, headers, b""),
             Request("s3:PutObjectTagging", "PUT", key, {"tagging": ""}, headers, TAGGING),
             Request("s3:ListBucket", "GET", "", listing, headers, b""),
@@ -215,12 +216,18 @@ def create_request():
 
 def explain(statement, request):
     """Returns how MinIO departs from AWS's documentation in applying a statement to a request, or None."""
-    # IAM User Guide: Null tests whether a key is absent, and ForAllValues is true for a key that is absent.
+    # IAM User Guide, "Condition operators": for a key that is absent, Null and ForAllValues are true, a negated
+    # operator is true, and any other is false.
     for operator, conditions in statement.get("Condition", {}).items():
-        depends_on_absence = operator == "Null" or operator.startswith("ForAllValues:")
+        tests_absence = operator == "Null" or operator.startswith("ForAllValues:")
         for key, header in [("aws:Referer", "referer"), ("aws:UserAgent", "user-agent")]:
-            if depends_on_absence and key in conditions and header not in request.headers:
+            if key not in conditions or header in request.headers:
+                continue
+            matches_empty = operator.endswith("Like") and "*" in conditions[key]
+            if tests_absence or matches_empty:
                 return "MinIO treats a missing header as an empty one"
+        if operator == "NumericNotEquals" and "max-keys" not in request.query:
+            return "MinIO's NumericNotEquals is false for a missing key"
     return None
 
 

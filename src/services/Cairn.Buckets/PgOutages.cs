@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Cairn.Maps;
+using Cairn.Messaging;
 
 namespace Cairn.Buckets;
 
@@ -17,12 +18,13 @@ internal sealed class PgOutages(CairnClient client, PoolContext pool)
     private readonly ConcurrentDictionary<PgId, PgQueue> _queues = new();
 
     /// <summary>The monotonic time for a <see cref="PgQueue"/>.</summary>
-    public long NowMs => (long)client.Time.GetElapsedTime(startingTimestamp: 0).TotalMilliseconds;
+    public long NowMs => client.Time.GetMonotonicMs();
 
     /// <summary>Returns the queue of an object's PG.</summary>
     public PgQueue GetQueue(string objectName) => _queues.GetOrAdd(GetPg(objectName), static _ => new PgQueue());
 
-    public bool IsDown(string objectName) => FindOverdue(objectName) is not null;
+    public bool IsDown(string objectName) =>
+        FindOverdue(objectName) is not null || GetQueue(objectName).IsFull(NowMs);
 
     /// <summary>Returns the overdue operation that is waiting for the PG of an object, or null if there is none.</summary>
     public Task? FindOverdue(string objectName)
@@ -39,7 +41,8 @@ internal sealed class PgOutages(CairnClient client, PoolContext pool)
     {
         if (IsDown(objectName))
         {
-            return operation.IsCompleted;
+            // A full queue fails an operation at once, which is no answer.
+            return operation.IsCompletedSuccessfully;
         }
 
         await operation

@@ -12,19 +12,29 @@ internal sealed class PgQueue
     private readonly Lock _gate = new();
     private int _waiting;
     private long _silentSinceMs;
+    private long _lastLeftMs = int.MinValue;
+
+    /// <summary>Whether <see cref="TryEnter"/> would refuse an operation.</summary>
+    public bool IsFull(long nowMs)
+    {
+        lock (_gate)
+        {
+            return _waiting >= MaxOverdue && nowMs - _silentSinceMs > PgOutages.MaxDelayMs;
+        }
+    }
 
     /// <summary>Adds an operation, unless the PG is silent and has too many. It must be followed by <see cref="Leave"/>.</summary>
     public bool TryEnter(long nowMs)
     {
         lock (_gate)
         {
-            if (_waiting == 0)
+            // A PG that has not been asked is not silent. One whose operations have just timed out still is.
+            if (_waiting == 0 && nowMs - _lastLeftMs > PgOutages.MaxDelayMs)
             {
                 _silentSinceMs = nowMs;
             }
 
-            bool isSilent = nowMs - _silentSinceMs > PgOutages.MaxDelayMs;
-            if (isSilent && _waiting >= MaxOverdue)
+            if (IsFull(nowMs))
             {
                 return false;
             }
@@ -40,6 +50,7 @@ internal sealed class PgQueue
         lock (_gate)
         {
             _waiting--;
+            _lastLeftMs = nowMs;
             if (isAnswered)
             {
                 _silentSinceMs = nowMs;

@@ -94,6 +94,29 @@ internal sealed class GatewayAttacker(IPAddress source, IPEndPoint gateway, Immu
         }
     }
 
+    /// <summary>Sends most of a request for IAM and of a form, whose credentials would be in the body, and stops.</summary>
+    public Task WithholdCredentialsAsync(CancellationToken stop)
+    {
+        return Task.WhenAll(WithholdAsync("/"), WithholdAsync(Bucket));
+
+        Task WithholdAsync(string target)
+        {
+            RawHttpRequest request = RawHttpRequest.Create(null, "POST", target, Large.AsMemory(0, 64_000));
+            return RunAsync(Connections, SendMostAsync, stop);
+
+            async Task SendMostAsync(RawHttpConnection connection, CancellationToken token)
+            {
+                await connection.SendAsync(request.Head, token);
+                await connection.SendAsync(Large.AsMemory(0, 63_000), token);
+                await connection.ReceiveAsync(new byte[1], token);
+            }
+        }
+    }
+
+    /// <summary>Runs the attacks that take the most memory together.</summary>
+    public Task CombineAttacksAsync(CancellationToken stop) =>
+        Task.WhenAll(ListAsync(stop), SendLargeDocumentsAsync(stop), TransferSlowlyAsync(stop));
+
     public Task FloodWithSmallRequestsAsync(CancellationToken stop) =>
         FloodAsync([Request("GET", $"{Bucket}/small"), Request("PUT", $"{Bucket}/put", Large.AsMemory(0, 4096))], stop);
 

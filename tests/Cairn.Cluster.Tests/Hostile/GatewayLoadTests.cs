@@ -55,6 +55,8 @@ public sealed class GatewayLoadTests
             ("large transfers", static (attacker, stop) => attacker.TransferAsync(stop)),
             ("slow transfers", static (attacker, stop) => attacker.TransferSlowlyAsync(stop)),
             ("silent connections", static (attacker, stop) => attacker.HoldConnectionsAsync(stop)),
+            ("unfinished credentials", static (attacker, stop) => attacker.WithholdCredentialsAsync(stop)),
+            ("several kinds at once", static (attacker, stop) => attacker.CombineAttacksAsync(stop)),
         ];
         TimeSpan phaseTime =
             TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "75", CultureInfo.InvariantCulture)) / phases.Length;
@@ -76,7 +78,11 @@ public sealed class GatewayLoadTests
             await stop.CancelAsync();
             await attack;
 
-            CheckPhase(name, rate / baseline, gateway.PeakMemory, ownCores);
+            // The speed of a shared host drifts, so each attack is compared with the rates just before and after it.
+            double rateAfter = await MeasureTenantAsync(address, tenantKey, phaseTime / 2);
+            CheckPhase(name, rate / ((baseline + rateAfter) / 2), gateway.PeakMemory, ownCores);
+            Console.WriteLine($"s3-gateway: baseline: {rateAfter:0} requests per second");
+            baseline = rateAfter;
         }
 
         Assert.True(_failures.Count == 0, string.Join('\n', _failures));

@@ -115,7 +115,7 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     }
 
     /// <summary>Uploads the object "form" with a form that a client has signed, and returns "OK" or the error code.</summary>
-    private protected async Task<string> PostSignedFormAsync(AmazonS3Client signer)
+    private protected async Task<string> PostSignedFormAsync(AmazonS3Client signer, int fileBytes = 100)
     {
         CreatePresignedPostResponse signed = await signer.CreatePresignedPostAsync(
             new()
@@ -131,7 +131,7 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
             form.Add(new StringContent(value), name);
         }
 
-        form.Add(new ByteArrayContent(new byte[100]), "file", "file");
+        form.Add(new ByteArrayContent(new byte[fileBytes]), "file", "file");
         using HttpResponseMessage response = await Anonymous.PostAsync(
             $"{signer.Config.ServiceURL.TrimEnd('/')}/{Name}",
             form

@@ -92,16 +92,17 @@ public sealed class RateLimitTests(GatewayFixture s3) : GatewayTestBase(s3)
         Uri url = new(gateway.GetUrl(isHttps: false));
 
         // The gateway asks for each body, and gets none.
-        using Socket query = await StartRequestAsync(url, "POST /", from: "127.0.0.1");
-        using Socket form = await StartRequestAsync(url, $"POST /{Name}", from: "127.0.0.1");
-        using Socket upload = await StartRequestAsync(url, $"PUT /{Name}/k", from: "127.0.0.2");
+        using Socket query = await StartRequestAsync(url, "POST /");
+        using Socket form = await StartRequestAsync(url, $"POST /{Name}");
+        using Socket upload = await StartRequestAsync(url, $"PUT /{Name}/k");
 
         AmazonSecurityTokenServiceConfig config = new() { ServiceURL = $"{url}", MaxErrorRetry = 0 };
         using AmazonSecurityTokenServiceClient sts = new(S3.User, config);
         await sts.GetSessionTokenAsync();
 
         using AmazonS3Client client = gateway.Connect(S3.User);
-        Assert.Equal("OK", await PostSignedFormAsync(client));
+        Assert.Equal("OK", await PostSignedFormAsync(client, fileBytes: 200_000));
+        Assert.Equal(200_000, (await ReadAsync(client, new() { Key = "form" })).Length);
     }
 
     /// <summary>Sends requests until one is refused, which needs a limit of one per second.</summary>
@@ -118,10 +119,9 @@ public sealed class RateLimitTests(GatewayFixture s3) : GatewayTestBase(s3)
     }
 
     /// <summary>Sends the head of a request, and waits until the gateway asks for its body.</summary>
-    private static async Task<Socket> StartRequestAsync(Uri gateway, string request, string from)
+    private static async Task<Socket> StartRequestAsync(Uri gateway, string request)
     {
         Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        socket.Bind(new IPEndPoint(IPAddress.Parse(from), port: 0));
         await socket.ConnectAsync(gateway.Host, gateway.Port);
         string head =
             $"{request} HTTP/1.1\r\nHost: {gateway.Authority}\r\nContent-Length: 1000\r\n"

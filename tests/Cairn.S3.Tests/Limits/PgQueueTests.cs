@@ -11,12 +11,12 @@ public sealed class PgQueueTests
         Assert.Equal(0, Enter(1, nowMs: 6000));
 
         // Timeouts make room, but do not show that the PG is back.
-        for (int i = 0; i < 150; i++)
+        for (int i = 0; i < 200; i++)
         {
             _queue.Leave(isAnswered: false, nowMs: 35_000);
         }
 
-        Assert.Equal(PgQueue.MaxOverdue - 50, Enter(200, nowMs: 35_000));
+        Assert.Equal(PgQueue.MaxOverdue, Enter(200, nowMs: 35_000));
 
         _queue.Leave(isAnswered: true, nowMs: 36_000);
         Assert.Equal(200, Enter(200, nowMs: 36_000));

@@ -68,34 +68,6 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier, 
     }
 }
 
-/// <summary>
-/// The body of a form. The file must start within the prefetched bytes, so that reading the fields never waits for the
-/// client.
-/// </summary>
-internal sealed class FormStream(Stream body) : ForwardStream
-{
-    private int _bytesBeforeFile;
-
-    public bool HasReachedFile { get; set; }
-
-    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
-    {
-        if (HasReachedFile)
-        {
-            return await body.ReadAsync(buffer, cancellationToken);
-        }
-
-        Require(
-            _bytesBeforeFile <= S3RequestBody.PrefetchBytes,
-            MaxMessageLengthExceeded,
-            "The file must start within the first 64 KiB of the form."
-        );
-        int length = await body.ReadAsync(buffer, cancellationToken);
-        _bytesBeforeFile += length;
-        return length;
-    }
-}
-
 /// <summary>The data of a stored object, as the source of a copy. It is hashed as it is read.</summary>
 internal sealed class CopyStream(
     IAsyncEnumerator<ReadOnlyMemory<byte>> chunks,

@@ -38,6 +38,7 @@ internal static class FormApi
         signature?.SessionToken = fields.GetValueOrDefault(RequestSignature.SessionTokenHeader);
         await call.Authenticator.AuthenticateAsync(signature);
         await call.AdmitAsync();
+        call.Body.Prefetched!.AllowWaiting();
         S3Authorizer.RefuseFormerOwner(call.Config.Record, call.User);
         (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 
@@ -160,17 +161,11 @@ internal static class FormApi
     )
     {
         string boundary = GetBoundary(call.Request);
-        FormStream body = new(call.Http.Request.Body);
-        MultipartReader reader = new(boundary, body, BufferBytes) { HeadersLengthLimit = MaxSectionHeaderBytes };
+        MultipartReader reader = new(boundary, call.Body.Prefetched!, BufferBytes) { HeadersLengthLimit = MaxSectionHeaderBytes };
 
         try
         {
-            (Dictionary<string, string> Fields, FileMultipartSection File) form = await ReadSectionsAsync(
-                reader,
-                call.Token
-            );
-            body.HasReachedFile = true;
-            return form;
+            return await ReadSectionsAsync(reader, call.Token);
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or InvalidOperationException)
         {

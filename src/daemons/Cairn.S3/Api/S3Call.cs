@@ -92,16 +92,21 @@ internal sealed class S3Call : IDisposable
     }
 
     /// <summary>
-    /// Receives the part of the body that has the credentials, and then admits the request for just long enough to
-    /// verify them.
+    /// Receives the part of the body that has the credentials, and waits until the address may have it parsed. That needs
+    /// no place, so slow anonymous transfers cannot keep a user from identifying itself.
     /// </summary>
-    public async Task AdmitForIdentificationAsync()
+    public async Task ReceiveCredentialsAsync()
     {
+        if (Meter.HasLargeHead)
+        {
+            await AdmitAsync(new Work(WorkPrices.Request));
+        }
+
         await Body.PrefetchAsync();
+        await Meter.WaitWithoutPlaceAsync(new Work(WorkPrices.Request));
 
         // The client has chosen how long that took, so keys and policies may have changed meanwhile.
         await RefreshViewAsync();
-        await AdmitAsync(WorkPrices.OfIdentifying);
     }
 
     /// <summary>Charges the request's party for work, without waiting. Thread-safe.</summary>
@@ -185,7 +190,8 @@ internal sealed class S3Call : IDisposable
             return;
         }
 
-        _reservation = await Gateway.LargeRequests.AdmitAsync(User ?? "", documentBytes, Token);
+        (PartyId party, _) = await GetPartyAsync();
+        _reservation = await Gateway.LargeRequests.AdmitAsync(party.IsUser ? party.Name : "", documentBytes, Token);
 
         // The party's earlier large requests may have been charged only after this one was admitted.
         await Meter.WaitForTurnAsync();
@@ -194,7 +200,11 @@ internal sealed class S3Call : IDisposable
         await S3Authorizer.RevalidateAsync(this, bodyBytes: 0);
     }
 
-    public void Dispose() => _reservation?.Dispose();
+    public void Dispose()
+    {
+        _reservation?.Dispose();
+        Body.Dispose();
+    }
 
     /// <summary>Returns whom the request is charged to, and the record that has the limits of that party, if any.</summary>
     private async ValueTask<(PartyId Party, UserRecord? Limits)> GetPartyAsync()

@@ -1,14 +1,12 @@
+using System.Buffers;
 using System.IO.Pipelines;
 using Cairn.S3.Limits;
 
 namespace Cairn.S3.Api;
 
 /// <summary>Reads the body of a request, either as a verified stream or as a document of limited size.</summary>
-internal sealed class S3RequestBody(S3Call call)
+internal sealed class S3RequestBody(S3Call call) : IDisposable
 {
-    /// <summary>This covers a request for IAM or STS, and the fields of a form with all their headers.</summary>
-    public const int PrefetchBytes = QueryRequest.MaxBodyBytes;
-
     /// <summary>
     /// A longer document must be admitted as one of the few requests that may use megabytes of memory.
     /// </summary>
@@ -19,18 +17,20 @@ internal sealed class S3RequestBody(S3Call call)
 
     private static readonly TimeSpan DocumentTimeout = TimeSpan.FromSeconds(30);
 
+    private PipeReader? _prefetchedReader;
+
     /// <summary>Whether the client has been asked to send a body.</summary>
     public bool IsRead { get; private set; }
 
     public long BytesReceived { get; set; }
 
-    /// <summary>Whether <see cref="PrefetchAsync"/> has found a body of at most <see cref="PrefetchBytes"/>.</summary>
-    public bool IsPrefetchedEntirely { get; private set; }
+    /// <summary>The body after <see cref="PrefetchAsync"/>, and otherwise null.</summary>
+    public PrefetchedBody? Prefetched { get; private set; }
 
     /// <inheritdoc cref="PayloadVerifier(S3Request, ChunkSigner?, string?, bool)"/>
     public VerifiedBody Open(string? algorithm = null, bool hasChecksum = true)
     {
-        PipeReader source = call.Http.Request.BodyReader;
+        PipeReader source = _prefetchedReader ?? call.Http.Request.BodyReader;
         PayloadVerifier verifier = new(call.Request, call.Authenticator.Signer, algorithm, hasChecksum);
         return new VerifiedBody(source, verifier, call.Meter);
     }
@@ -38,20 +38,21 @@ internal sealed class S3RequestBody(S3Call call)
     /// <summary>Records that the client has been asked to send the body.</summary>
     public void MarkRead() => IsRead = call.Http.Request.ContentLength != 0;
 
-    /// <summary>
-    /// Waits until the body has ended, or the server has more than <see cref="PrefetchBytes"/> of it, and consumes
-    /// nothing. The request has no place yet, so a slow client holds only a connection that can be evicted.
-    /// </summary>
+    /// <summary>Waits until the body has ended, or its first <see cref="PrefetchedBody.MaxBytes"/> have arrived.</summary>
     public async Task PrefetchAsync()
     {
         MarkRead();
-        PipeReader source = call.Http.Request.BodyReader;
+
+        // A buffer that is longer than the body shows that the body has ended.
+        long length = Math.Min(call.Http.Request.ContentLength ?? long.MaxValue, PrefetchedBody.MaxBytes - 1);
+        IMemoryOwner<byte> memory = call.Meter.RentIdleMemory((int)length + 1);
+        Prefetched = new PrefetchedBody(call.Http.Request.Body, memory);
+        _prefetchedReader = PipeReader.Create(Prefetched);
+
         using CancellationTokenSource deadline = new(DocumentTimeout, call.Gateway.Time);
         try
         {
-            ReadResult read = await source.ReadAtLeastAsync(PrefetchBytes + 1, deadline.Token);
-            IsPrefetchedEntirely = read.Buffer.Length <= PrefetchBytes;
-            source.AdvanceTo(read.Buffer.Start);
+            await Prefetched.FillAsync(deadline.Token);
         }
         catch (OperationCanceledException) when (deadline.IsCancellationRequested)
         {
@@ -105,6 +106,9 @@ internal sealed class S3RequestBody(S3Call call)
         return ParseXml(document, root);
     }
 
+    /// <summary>Releases the prefetched bytes. Completing their reader disposes of its stream.</summary>
+    public void Dispose() => _prefetchedReader?.Complete();
+
     /// <summary>Counts received bytes, refuses a document that is too long, and reserves memory for it.</summary>
     private async Task AccountForDocumentBytesAsync(int length, int maxBytes)
     {
@@ -112,7 +116,7 @@ internal sealed class S3RequestBody(S3Call call)
         Require(BytesReceived <= maxBytes, MaxMessageLengthExceeded, $"The document is longer than {maxBytes} bytes.");
 
         // A long document needs a memory reservation. Only the first call waits for one.
-        if (BytesReceived > SmallDocumentBytes && !IsPrefetchedEntirely)
+        if (BytesReceived > SmallDocumentBytes && Prefetched is null)
         {
             await call.ReserveMemoryAsync(Math.Min(call.Http.Request.ContentLength ?? maxBytes, maxBytes));
         }

@@ -99,7 +99,7 @@ internal sealed class S3Gateway(
             bool hasCredentialsInBody = isQuery || (signature is null && FormApi.Matches(request));
             if (hasCredentialsInBody)
             {
-                await call.AdmitForIdentificationAsync();
+                await call.ReceiveCredentialsAsync();
             }
             else
             {
@@ -325,7 +325,13 @@ internal sealed class S3Gateway(
         // The query is omitted, because that of a presigned URL is a credential.
         string path = call is null ? "-" : EscapePath($"/{call.Request.Bucket}/{call.Key}");
         string user = call?.User ?? "-";
-        int status = failure?.HttpStatus ?? http.Response.StatusCode;
+        int status = http.Response.StatusCode;
+        if (failure is not null && status < StatusCodes.Status400BadRequest)
+        {
+            // The request has failed after its status was sent.
+            status = failure.HttpStatus;
+        }
+
         string error = failure?.Error.ToString() ?? "-";
         if (failure?.Error == IncompleteBody && http.RequestAborted.IsCancellationRequested)
         {

@@ -29,7 +29,6 @@ internal static class QueryApi
     /// <summary>Reads a request, and selects its operation.</summary>
     public static async Task<S3Operation> RouteAsync(S3Call call)
     {
-        Require(call.Body.IsPrefetchedEntirely, MaxMessageLengthExceeded, "The body can have 64 KiB.");
         byte[] body = await call.Body.ReadDocumentAsync(QueryRequest.MaxBodyBytes);
         QueryRequest query = new(call.Request, body);
         QueryAction action = StsApi.Actions.GetValueOrDefault(query.Action)
@@ -67,6 +66,10 @@ internal static class QueryApi
         {
             await call.Authenticator.AuthenticateAsync(query.ParseSignature(action.Service, call.NowMs));
             await call.AdmitAsync(WorkPrices.OfQuery(action.Service, query.Action));
+        }
+        else
+        {
+            await call.Meter.WaitWithoutPlaceAsync(WorkPrices.OfTokenExchange);
         }
 
         query.AllowOnly(action.Parameters);

@@ -1,7 +1,6 @@
 using System.Text;
 using Cairn.Buckets.Catalog;
 using Cairn.S3.Api;
-using Cairn.S3.Limits;
 using Cairn.S3.Sessions;
 using Microsoft.IdentityModel.Tokens;
 
@@ -55,7 +54,6 @@ internal static class StsApi
 
     private static async Task<XElement?[]?> AssumeWithTokenAsync(S3Call call, QueryRequest query)
     {
-        call.Charge(WorkPrices.IdentityToken);
         WebIdentityToken token = WebIdentityToken.Parse(query.Get("WebIdentityToken"));
         ProviderRecord provider = await FindProviderAsync(call, token.ClaimedIssuer)
             ?? throw new S3Exception(
@@ -117,11 +115,8 @@ internal static class StsApi
     private static XElement IssueForUser(S3Call call, QueryRequest query, int defaultSeconds)
     {
         AccessKeyCredential key = GetAccessKey(call);
-        AccessRequest asked = call.PolicyContext.CreateRequest(
-            call.Caller,
-            "sts:GetSessionToken",
-            $"{Arns.IamPrefix}user/{call.User}"
-        );
+        string userArn = call.Caller.Attributes[Caller.ArnKey].Single();
+        AccessRequest asked = call.PolicyContext.CreateRequest(call.Caller, "sts:GetSessionToken", userArn);
         if (AccessEvaluator.IsExplicitlyDenied(asked, bucket: null))
         {
             throw QueryApi.CreateAccessDenied(asked.Action.Name);

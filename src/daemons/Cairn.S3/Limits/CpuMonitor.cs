@@ -4,11 +4,13 @@ namespace Cairn.S3.Limits;
 
 /// <summary>
 /// Measures whether requests compete for CPU time. That is so if the host has almost no idle time, which includes the work
-/// of its OSDs, or if this process uses almost all cores that its container allows.
+/// of its OSDs, or if this process uses almost all cores that its container allows. It is also so if the garbage collector
+/// often stops all requests, although that leaves other cores idle.
 /// </summary>
 internal sealed class CpuMonitor(TimeProvider time)
 {
     private const double SaturatedShare = 0.85;
+    private const double SaturatedPauseShare = 0.15;
 
     /// <summary>The times in /proc/stat that are not included in others: user to steal. See proc_stat(5).</summary>
     private const int TimeFields = 8;
@@ -25,19 +27,21 @@ internal sealed class CpuMonitor(TimeProvider time)
         Sample current = TakeSample(time);
         _previous = current;
 
-        TimeSpan available = time.GetElapsedTime(previous.Timestamp, current.Timestamp) * Environment.ProcessorCount;
+        TimeSpan elapsed = time.GetElapsedTime(previous.Timestamp, current.Timestamp);
+        TimeSpan available = elapsed * Environment.ProcessorCount;
         bool isProcessSaturated = current.ProcessTime - previous.ProcessTime > available * SaturatedShare;
+        bool isOftenPaused = current.PauseTime - previous.PauseTime > elapsed * SaturatedPauseShare;
 
         long hostTicks = current.HostTicks - previous.HostTicks;
         long busyTicks = hostTicks - (current.HostIdleTicks - previous.HostIdleTicks);
-        return isProcessSaturated || busyTicks > hostTicks * SaturatedShare;
+        return isProcessSaturated || isOftenPaused || busyTicks > hostTicks * SaturatedShare;
     }
 
     private static Sample TakeSample(TimeProvider time)
     {
         long[] ticks = ReadHostTicks();
         long idleTicks = ticks[IdleField] + ticks[IoWaitField];
-        return new Sample(time.GetTimestamp(), Environment.CpuUsage.TotalTime, ticks.Sum(), idleTicks);
+        return new Sample(time.GetTimestamp(), Environment.CpuUsage.TotalTime, GC.GetTotalPauseDuration(), ticks.Sum(), idleTicks);
     }
 
     /// <returns>Zeros if a sandbox hides the host's statistics, so that only the process is measured.</returns>
@@ -54,5 +58,5 @@ internal sealed class CpuMonitor(TimeProvider time)
         }
     }
 
-    private readonly record struct Sample(long Timestamp, TimeSpan ProcessTime, long HostTicks, long HostIdleTicks);
+    private readonly record struct Sample(long Timestamp, TimeSpan ProcessTime, TimeSpan PauseTime, long HostTicks, long HostIdleTicks);
 }

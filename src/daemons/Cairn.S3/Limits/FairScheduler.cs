@@ -359,7 +359,7 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
             return false;
         }
 
-        if (HasPlace(party, work))
+        if (HasPlace(party))
         {
             return true;
         }
@@ -372,18 +372,12 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
     /// The limit of a party shrinks with the free places, so some always remain for the next party (Choudhury and Hahne,
     /// "Dynamic queue length thresholds"). Anyone can have many addresses, so all of those share half of the places.
     /// </summary>
-    private bool HasPlace(Party party, Work work)
+    private bool HasPlace(Party party)
     {
-        // Slow anonymous downloads must not keep a user from presenting the credentials in a body.
-        if (party.InProgress == 0 && (party.Id.IsUser || work.IsBrief))
-        {
-            return true;
-        }
-
         int free = maxRequests - InProgress;
         if (party.Id.IsUser)
         {
-            return party.InProgress < PlacesPerFreePlace * (long)free;
+            return party.InProgress == 0 || party.InProgress < PlacesPerFreePlace * (long)free;
         }
 
         int anonymousPlaces = maxRequests - (maxRequests / 2);

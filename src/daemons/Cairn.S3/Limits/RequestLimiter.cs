@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Cairn.Buckets.Data;
 using Cairn.Daemons;
 using Cairn.Maps.Stats;
@@ -29,10 +30,10 @@ internal sealed class RequestLimiter : IDisposable
     private readonly Lock _gate = new();
     private readonly LimitSettings _settings;
     private readonly AddressLimiter _connections;
-    private readonly SocketBufferPool _sockets;
     private readonly BucketStore _store;
     private readonly FairScheduler _scheduler;
     private readonly CpuMonitor _cpu;
+    private readonly MemoryTrimmer _memory;
     private readonly BufferBudget _anonymousBuffers;
     private readonly ITimer _timer;
     private long _adjustedMs;
@@ -47,17 +48,20 @@ internal sealed class RequestLimiter : IDisposable
     {
         _settings = settings;
         _connections = connections;
-        _sockets = sockets;
+        Sockets = sockets;
         _store = store;
         Time = time;
         _scheduler = new FairScheduler(settings.MaxRequests, Environment.ProcessorCount, RecordExcess);
         _cpu = new CpuMonitor(time);
+        _memory = new MemoryTrimmer(settings.MaxRequests, time);
         _anonymousBuffers = store.CreateBufferShare();
         _timer = time.CreateTimer(_ => OnTimer(), state: null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         ScheduleTimer(AdjustIntervalMs);
     }
 
     public TimeProvider Time { get; }
+
+    public SocketBufferPool Sockets { get; }
 
     /// <summary>The users and addresses that keep exceeding a limit.</summary>
     public IReadOnlyList<ClientExcess> Excesses => _connections.Rejections.Excesses;
@@ -136,7 +140,14 @@ internal sealed class RequestLimiter : IDisposable
         lock (_gate)
         {
             long nowMs = Time.GetMonotonicMs();
-            turn = _scheduler.Continue(_scheduler.GetParty(id, nowMs), work, nowMs);
+            Party party = _scheduler.GetParty(id, nowMs);
+            if (!id.IsUser)
+            {
+                // An address may not have been admitted before.
+                party.SetLimits(_settings.Address);
+            }
+
+            turn = _scheduler.Continue(party, work, nowMs);
         }
 
         if (turn is not null)
@@ -223,6 +234,12 @@ internal sealed class RequestLimiter : IDisposable
             EvictIfBuffersAreExhausted();
         }
 
+        // A managed build, which may share its process with tests, has no memory target.
+        if (!RuntimeFeature.IsDynamicCodeSupported)
+        {
+            _memory.TrimIfDue();
+        }
+
         bool isAnyoneWaiting;
         lock (_gate)
         {
@@ -248,7 +265,7 @@ internal sealed class RequestLimiter : IDisposable
     private void EvictIfBuffersAreExhausted()
     {
         long allowedBytes = IdleSocketBytes + (_scheduler.InProgress * SocketBytesPerRequest);
-        long excessBytes = _sockets.RentedBytes - allowedBytes;
+        long excessBytes = Sockets.RentedBytes - allowedBytes;
         if (excessBytes <= 0)
         {
             return;

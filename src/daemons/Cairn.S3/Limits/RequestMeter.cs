@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using Cairn.Buckets.Data;
@@ -86,6 +87,15 @@ internal sealed class RequestMeter
 
         return admission.HasWaited;
     }
+
+    /// <summary>
+    /// Waits for the turn of the request's address, and charges it for work that the client cannot prolong. Such work needs
+    /// no place.
+    /// </summary>
+    public ValueTask WaitWithoutPlaceAsync(Work work) => _limiter.ContinueAsync(Address, work, _http.RequestAborted);
+
+    /// <summary>Rents memory for a request that has no place yet. If that memory runs short, connections are evicted.</summary>
+    public IMemoryOwner<byte> RentIdleMemory(int minBytes) => _limiter.Sockets.Rent(minBytes);
 
     /// <summary>
     /// Charges for a failure. A request that has failed before it had a party, for example with a wrong signature, first

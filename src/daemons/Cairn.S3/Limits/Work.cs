@@ -4,8 +4,4 @@ namespace Cairn.S3.Limits;
 /// <param name="Cost">The price of the work, in the unit of <see cref="WorkPrices"/>.</param>
 /// <param name="Bytes">The bytes that are received, sent or copied.</param>
 /// <param name="Changes">The changes of the catalog.</param>
-internal readonly record struct Work(long Cost, long Bytes = 0, int Requests = 0, int Changes = 0)
-{
-    /// <summary>Whether the gateway has already received all input of the request, so its client cannot prolong it.</summary>
-    public bool IsBrief { get; init; }
-}
+internal readonly record struct Work(long Cost, long Bytes = 0, int Requests = 0, int Changes = 0);

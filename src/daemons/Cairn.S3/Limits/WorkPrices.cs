@@ -17,9 +17,6 @@ internal static class WorkPrices
 
     public const long TlsHandshake = 4000;
 
-    /// <summary>The token of an identity provider is parsed, and its signature is verified.</summary>
-    public const long IdentityToken = 4000;
-
     /// <summary>Data that is not stored in the index takes two more writes, and later its garbage collection.</summary>
     public const long StoredBlob = 15_000;
 
@@ -31,6 +28,8 @@ internal static class WorkPrices
     public const long DeletedKey = 6000;
 
     private const long Write = 3000;
+
+    private const long IdentityToken = 4000;
 
     /// <summary>A change of the catalog also makes every gateway read its records again.</summary>
     private const long CatalogChange = 100_000;
@@ -46,8 +45,8 @@ internal static class WorkPrices
     private const long PolicyStepsPerUnit = 50;
     private const long Mebibyte = 1 << 20;
 
-    /// <summary>The work of parsing a body that has the credentials of its request. The rest is charged afterward.</summary>
-    public static Work OfIdentifying => new(Request, Requests: 1) { IsBrief = true };
+    /// <summary>The token of an identity provider is parsed, and its signature is verified.</summary>
+    public static Work OfTokenExchange => new(Request + IdentityToken, Requests: 1);
 
     /// <summary>Returns what is known about the work of a request before it starts.</summary>
     public static Work OfRequest(S3Request request)

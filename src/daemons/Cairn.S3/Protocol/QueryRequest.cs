@@ -11,7 +11,7 @@ namespace Cairn.S3.Protocol;
 internal sealed class QueryRequest
 {
     /// <summary>This leaves room for the longest policy, written entirely in escapes.</summary>
-    public const int MaxBodyBytes = 64 << 10;
+    public const int MaxBodyBytes = (64 << 10) - 1;
 
     private const int MaxParameters = 256;
     private const int MaxValueLength = 2048;

@@ -8,11 +8,10 @@ namespace Cairn.Backups.Recovery;
 /// <param name="cluster">Null if S3 has not been set up.</param>
 internal sealed class IdentityPlanner(S3Description description, S3Contents? cluster)
 {
-    /// <summary>Returns a description without its access keys, identity providers and roles.</summary>
-    public static S3Description RemoveCredentials(S3Description original)
+    /// <summary>Returns a description without its access keys.</summary>
+    public static S3Description RemoveAccessKeys(S3Description original)
     {
         S3Description description = original.Clone();
-        description.Providers.Clear();
         foreach (UserDescription user in description.Users)
         {
             user.OmittedKeys.Add(CatalogTransfer.ListKeys(user).Select(static key => key.Name));
@@ -20,14 +19,12 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
             user.AccessKeys.Clear();
         }
 
-        // A role that the administrator has removed after the review may trust a user or a provider that is in use again.
-        description.Roles.Clear();
         return description;
     }
 
     /// <summary>Plans all of them.</summary>
-    /// <param name="isTargetEncrypted">Whether nobody can have forged the description.</param>
-    public IEnumerable<RecoveryStep> PlanAll(bool isTargetEncrypted)
+    /// <param name="distrust">Why providers and roles must not be restored, or null if they may.</param>
+    public IEnumerable<RecoveryStep> PlanAll(string? distrust)
     {
         IEnumerable<RecoveryStep> providers = description.Providers.Select(provider =>
             Plan(RecoveryKind.Provider, provider.Name, provider)
@@ -36,10 +33,8 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
             .Roles.Where(static role => role.Settings is not null)
             .Select(role => Plan(RecoveryKind.Role, role.Settings.Name, role));
 
-        // A forged provider or role would give its author access without any access key.
-        IEnumerable<RecoveryStep> credentials = providers.Concat(roles);
-        return Plan(description.Policies, description.Groups)
-            .Concat(isTargetEncrypted ? credentials : credentials.Select(SkipAsForgeable));
+        IEnumerable<RecoveryStep> credentials = providers.Concat(roles).Select(step => SkipIfDistrusted(step, distrust));
+        return Plan(description.Policies, description.Groups).Concat(credentials);
     }
 
     /// <summary>Plans only the groups and the policies that some users have.</summary>
@@ -53,9 +48,9 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
         return Plan(description.Policies.Where(policy => policyNames.Contains(policy.Name)), groups);
     }
 
-    private static RecoveryStep SkipAsForgeable(RecoveryStep step)
+    private static RecoveryStep SkipIfDistrusted(RecoveryStep step, string? distrust)
     {
-        if (step.State != RecoveryState.Planned)
+        if (distrust is null || step.State != RecoveryState.Planned)
         {
             return step;
         }
@@ -63,7 +58,7 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
         return step with
         {
             State = RecoveryState.Skipped,
-            Note = "the target is not encrypted, so it could be forged; create it again by hand",
+            Note = $"{distrust}; create it again by hand",
         };
     }
 

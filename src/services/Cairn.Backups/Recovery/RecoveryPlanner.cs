@@ -386,12 +386,9 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         S3Description s3 = _description.S3 ?? new S3Description();
-
-        // The description may have credentials that a thief has added or read, and that the lockout has revoked.
-        bool predatesLockout = !source.IsOfOtherCluster && s3.LockoutId != cluster.S3LockoutId;
-        if (predatesLockout)
+        if (PredatesLockout(s3))
         {
-            s3 = IdentityPlanner.RemoveCredentials(s3);
+            s3 = IdentityPlanner.RemoveAccessKeys(s3);
         }
 
         bool restoresAll = options.Only.Count == 0;
@@ -403,7 +400,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         ];
         IdentityPlanner planner = new(s3, cluster.S3);
         IEnumerable<RecoveryStep> identities = restoresAll
-            ? planner.PlanAll(IsTargetEncrypted)
+            ? planner.PlanAll(FindDistrust(s3))
             : planner.PlanFor(users);
         return [setup, .. identities, .. users.Select(PlanUser)];
     }
@@ -411,6 +408,20 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     private static IEnumerable<StartRecord> ListRestoredBuckets(List<RecoveryStep> data) =>
         data.Where(static step => step is { Kind: RecoveryKind.Bucket, State: RecoveryState.Planned })
             .Select(static step => step.Backup!.Record!);
+
+    /// <summary>Whether a description may have credentials that a thief has added or read, and a lockout has revoked.</summary>
+    private bool PredatesLockout(S3Description s3) => !source.IsOfOtherCluster && s3.LockoutId != cluster.S3LockoutId;
+
+    /// <summary>Returns why a provider or a role may be an attacker's, who then needs no access key, or null.</summary>
+    private string? FindDistrust(S3Description s3)
+    {
+        if (!IsTargetEncrypted)
+        {
+            return "the target is not encrypted, so it could be forged";
+        }
+
+        return PredatesLockout(s3) ? "it predates the last lockout, so a thief could have added it" : null;
+    }
 
     private RecoveryStep PlanUser(UserDescription user)
     {

@@ -79,12 +79,12 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
 
                 // The chunk is appended to the blob. Stored sizes exceed plain ones by the tags that encryption adds.
                 long storedOffset = SegmentCipher.GetStoredSize(blob);
-                byte[]? largeBuffer = TryRentLargeBuffer(blob, maxSize);
+                LargeBuffer? largeBuffer = TryRentLargeBuffer(blob, maxSize);
                 Task write = Task.CompletedTask;
                 try
                 {
                     // A blob is stored as several objects (pieces), and a chunk must not span two of them.
-                    Memory<byte> chunk = LimitToPiece(largeBuffer ?? smallBuffer, storedOffset);
+                    Memory<byte> chunk = LimitToPiece(largeBuffer?.Memory ?? smallBuffer, storedOffset);
                     (int plainBytes, int storedBytes) = await FillAsync(source, chunk, cipher, storedOffset, token);
                     blob.Size = AddWithinLimit(blob.Size, plainBytes, maxSize);
 
@@ -469,7 +469,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     /// <summary>
     /// Returns a large buffer if the rest of a blob may not fit in a small one, and the budget has one.
     /// </summary>
-    private byte[]? TryRentLargeBuffer(Blob blob, long limit)
+    private LargeBuffer? TryRentLargeBuffer(Blob blob, long limit)
     {
         bool needsLarge = limit - blob.Size > SegmentCipher.PlainBytes && !blob.HasInline;
         return needsLarge ? budget.TryRent() : null;
@@ -479,7 +479,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     /// Returns a task that ends when a write from a large buffer has ended and the buffer has been returned. A write
     /// from the small buffer is awaited directly, so it needs no tracking.
     /// </summary>
-    private Task TrackBackgroundWrite(Task write, byte[]? largeBuffer)
+    private Task TrackBackgroundWrite(Task write, LargeBuffer? largeBuffer)
     {
         return largeBuffer is null ? Task.CompletedTask : ReturnBufferAfterWriteAsync(write, largeBuffer);
     }
@@ -487,10 +487,10 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     /// <summary>
     /// Returns the part of a buffer that can be written at a stored offset without leaving the piece.
     /// </summary>
-    private Memory<byte> LimitToPiece(byte[] buffer, long offset)
+    private Memory<byte> LimitToPiece(Memory<byte> buffer, long offset)
     {
         long length = Math.Min(buffer.Length, GetRestOfPiece(offset));
-        return buffer.AsMemory(0, (int)length);
+        return buffer[..(int)length];
     }
 
     /// <summary>Returns the number of bytes from a stored offset to the end of its piece.</summary>
@@ -676,7 +676,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     }
 
     /// <summary>Returns a large buffer to the budget when the write that uses it has ended.</summary>
-    private async Task ReturnBufferAfterWriteAsync(Task write, byte[] buffer)
+    private async Task ReturnBufferAfterWriteAsync(Task write, LargeBuffer buffer)
     {
         try
         {

@@ -1,6 +1,6 @@
 using System.Buffers;
-using System.Collections.Concurrent;
 using Cairn.Common;
+using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Buckets.Data;
 
@@ -47,30 +47,21 @@ public sealed class BufferBudget
     internal void Release() => Release(LargeBytes);
 
     /// <summary>Returns a large buffer, or null if the budget is exhausted.</summary>
-    internal byte[]? TryRent()
+    /// <remarks>It comes from the same pool as those of reads, so that the budget also bounds the idle ones.</remarks>
+    internal LargeBuffer? TryRent()
     {
         if (!TryReserve())
         {
             return null;
         }
 
-        if (_supply.Unused.TryPop(out byte[]? buffer))
-        {
-            return buffer;
-        }
-
-        return GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true);
+        PooledBuffer owner = PooledBuffer.Rent(LargeBytes, out Memory<byte> memory);
+        return new LargeBuffer(owner, memory);
     }
 
-    internal void Return(byte[] buffer)
+    internal void Return(LargeBuffer buffer)
     {
-        Invariant.Require(
-            buffer.Length == LargeBytes,
-            $"a buffer of {buffer.Length} bytes was not rented from the budget"
-        );
-
-        BufferRelease.OnReleased(buffer);
-        _supply.Unused.Push(buffer);
+        buffer.Owner.Dispose();
         Release();
     }
 
@@ -106,9 +97,10 @@ public sealed class BufferBudget
     {
         private long _availableBytes = (long)buffers * LargeBytes;
 
-        public ConcurrentStack<byte[]> Unused { get; } = new();
-
         /// <returns>The new number of bytes that are not reserved.</returns>
         public long AddAvailable(long bytes) => Interlocked.Add(ref _availableBytes, bytes);
     }
 }
+
+/// <summary>A buffer that must be returned to its <see cref="BufferBudget"/>.</summary>
+internal sealed record LargeBuffer(IDisposable Owner, Memory<byte> Memory);

@@ -224,14 +224,14 @@ internal sealed class ShardMap(
 
     /// <summary>Runs an operation on a shard.</summary>
     /// <returns>Null if a condition failed, or the shard does not exist, or it does and was to be created.</returns>
-    /// <exception cref="S3Exception">The shard's PG does not answer, and many operations are waiting for it.</exception>
+    /// <exception cref="CairnException">The shard's PG does not answer, and many operations are waiting for it.</exception>
     public async Task<OperationResult?> TryAsync(string id, ObjectOperation operation, CancellationToken token)
     {
         string name = GetName(id);
         PgQueue queue = outages.GetQueue(name);
         if (!queue.TryEnter(outages.NowMs))
         {
-            throw new S3Exception(S3Error.ServiceUnavailable, "This part of the bucket's index is not responding.");
+            throw new CairnException(CairnStatus.Unreachable, $"the PG of the index object {name} is not responding");
         }
 
         bool isAnswered = false;
