@@ -111,7 +111,9 @@ public sealed class RecoveryPlannerTests : IDisposable
         IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), destination, lockoutId);
 
         int keys = steps.Sum(static step => step.User?.AccessKeys.Count ?? 0);
-        int others = steps.Count(static step => step is { Kind: RecoveryKind.Provider or RecoveryKind.Role, State: RecoveryState.Planned });
+        int others = steps.Count(static step =>
+            step is { Kind: RecoveryKind.Provider or RecoveryKind.Role, State: RecoveryState.Planned }
+        );
         Assert.Equal(restoresCredentials ? (1, 2) : (0, 0), (keys, others));
     }
 

@@ -23,8 +23,7 @@ internal sealed class PgOutages(CairnClient client, PoolContext pool)
     /// <summary>Returns the queue of an object's PG.</summary>
     public PgQueue GetQueue(string objectName) => _queues.GetOrAdd(GetPg(objectName), static _ => new PgQueue());
 
-    public bool IsDown(string objectName) =>
-        FindOverdue(objectName) is not null || GetQueue(objectName).IsFull(NowMs);
+    public bool IsDown(string objectName) => FindOverdue(objectName) is not null || GetQueue(objectName).IsFull(NowMs);
 
     /// <summary>Returns the overdue operation that is waiting for the PG of an object, or null if there is none.</summary>
     public Task? FindOverdue(string objectName)

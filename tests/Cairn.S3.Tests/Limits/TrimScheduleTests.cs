@@ -17,7 +17,11 @@ public sealed class TrimScheduleTests
     [InlineData(300, 1100, false)]
     [InlineData(270, 9000, false)]
     [InlineData(300, 1250, true)]
-    public void Memory_that_is_in_use_does_not_make_it_pause_all_the_time(long residentMebibytes, long nowMs, bool isDue)
+    public void Memory_that_is_in_use_does_not_make_it_pause_all_the_time(
+        long residentMebibytes,
+        long nowMs,
+        bool isDue
+    )
     {
         TrimSchedule schedule = new(maxRequests: 256);
         schedule.OnTrimmed(260 * Mebibyte, startedMs: 1000, endedMs: 1050);

@@ -161,7 +161,10 @@ internal static class FormApi
     )
     {
         string boundary = GetBoundary(call.Request);
-        MultipartReader reader = new(boundary, call.Body.Prefetched!, BufferBytes) { HeadersLengthLimit = MaxSectionHeaderBytes };
+        MultipartReader reader = new(boundary, call.Body.Prefetched!, BufferBytes)
+        {
+            HeadersLengthLimit = MaxSectionHeaderBytes,
+        };
 
         try
         {

@@ -34,7 +34,11 @@ internal sealed class PrefetchedBody(Stream source, IMemoryOwner<byte> memory) :
     {
         if (_unread.IsEmpty)
         {
-            Require(_mayWait, MaxMessageLengthExceeded, "Only the file of a form can extend beyond 64 KiB of the body.");
+            Require(
+                _mayWait,
+                MaxMessageLengthExceeded,
+                "Only the file of a form can extend beyond 64 KiB of the body."
+            );
             return await source.ReadAsync(buffer, cancellationToken);
         }
 

@@ -1,5 +1,5 @@
 using System.Buffers;
-using Cairn.Common;
+using Cairn.Messaging.DataPlane;
 using Microsoft.AspNetCore.Connections;
 
 namespace Cairn.S3.Hosting;
@@ -7,6 +7,7 @@ namespace Cairn.S3.Hosting;
 /// <summary>
 /// Gives Kestrel larger buffers than its own 4 KiB, with which an upload takes one system call for each of them.
 /// </summary>
+/// <remarks>The framework's pool keeps only a few dozen buffers, so a flood of connections would make much garbage.</remarks>
 internal sealed class SocketBufferPool : MemoryPool<byte>, IMemoryPoolFactory<byte>
 {
     private long _rentedBytes;
@@ -20,9 +21,9 @@ internal sealed class SocketBufferPool : MemoryPool<byte>, IMemoryPoolFactory<by
 
     public override IMemoryOwner<byte> Rent(int minBufferSize = -1)
     {
-        byte[] array = ArrayPool<byte>.Shared.Rent(Math.Max(minBufferSize, MaxBufferSize));
-        Interlocked.Add(ref _rentedBytes, array.Length);
-        return new Block(this, array);
+        PooledBuffer buffer = PooledBuffer.Rent(Math.Max(minBufferSize, MaxBufferSize), out Memory<byte> memory);
+        Interlocked.Add(ref _rentedBytes, buffer.Length);
+        return new Block(this, buffer, memory);
     }
 
     protected override void Dispose(bool disposing)
@@ -30,20 +31,20 @@ internal sealed class SocketBufferPool : MemoryPool<byte>, IMemoryPoolFactory<by
         // The buffers belong to the shared pool.
     }
 
-    private sealed class Block(SocketBufferPool pool, byte[] rented) : IMemoryOwner<byte>
+    private sealed class Block(SocketBufferPool pool, PooledBuffer rented, Memory<byte> memory) : IMemoryOwner<byte>
     {
-        private byte[]? _array = rented;
+        private PooledBuffer? _buffer = rented;
 
-        public Memory<byte> Memory => _array ?? throw new ObjectDisposedException(nameof(Block));
+        public Memory<byte> Memory => _buffer is null ? throw new ObjectDisposedException(nameof(Block)) : memory;
 
         public void Dispose()
         {
-            byte[]? array = _array;
-            _array = null;
-            if (array is not null)
+            PooledBuffer? buffer = _buffer;
+            _buffer = null;
+            if (buffer is not null)
             {
-                Interlocked.Add(ref pool._rentedBytes, -array.Length);
-                BufferRelease.ReturnToSharedPool(array);
+                Interlocked.Add(ref pool._rentedBytes, -buffer.Length);
+                buffer.Dispose();
             }
         }
     }

@@ -41,7 +41,13 @@ internal sealed class CpuMonitor(TimeProvider time)
     {
         long[] ticks = ReadHostTicks();
         long idleTicks = ticks[IdleField] + ticks[IoWaitField];
-        return new Sample(time.GetTimestamp(), Environment.CpuUsage.TotalTime, GC.GetTotalPauseDuration(), ticks.Sum(), idleTicks);
+        return new Sample(
+            time.GetTimestamp(),
+            Environment.CpuUsage.TotalTime,
+            GC.GetTotalPauseDuration(),
+            ticks.Sum(),
+            idleTicks
+        );
     }
 
     /// <returns>Zeros if a sandbox hides the host's statistics, so that only the process is measured.</returns>
@@ -58,5 +64,11 @@ internal sealed class CpuMonitor(TimeProvider time)
         }
     }
 
-    private readonly record struct Sample(long Timestamp, TimeSpan ProcessTime, TimeSpan PauseTime, long HostTicks, long HostIdleTicks);
+    private readonly record struct Sample(
+        long Timestamp,
+        TimeSpan ProcessTime,
+        TimeSpan PauseTime,
+        long HostTicks,
+        long HostIdleTicks
+    );
 }

@@ -33,7 +33,9 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
             .Roles.Where(static role => role.Settings is not null)
             .Select(role => Plan(RecoveryKind.Role, role.Settings.Name, role));
 
-        IEnumerable<RecoveryStep> credentials = providers.Concat(roles).Select(step => SkipIfDistrusted(step, distrust));
+        IEnumerable<RecoveryStep> credentials = providers
+            .Concat(roles)
+            .Select(step => SkipIfDistrusted(step, distrust));
         return Plan(description.Policies, description.Groups).Concat(credentials);
     }
 

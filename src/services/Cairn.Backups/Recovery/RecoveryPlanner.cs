@@ -399,9 +399,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             ),
         ];
         IdentityPlanner planner = new(s3, cluster.S3);
-        IEnumerable<RecoveryStep> identities = restoresAll
-            ? planner.PlanAll(FindDistrust(s3))
-            : planner.PlanFor(users);
+        IEnumerable<RecoveryStep> identities = restoresAll ? planner.PlanAll(FindDistrust(s3)) : planner.PlanFor(users);
         return [setup, .. identities, .. users.Select(PlanUser)];
     }
 

@@ -64,55 +64,70 @@ internal sealed class BucketIndex(
     {
         long? waitingForSplitSince = null;
         int conflicts = 0;
-        while (true)
+        IDisposable? turn = null;
+        try
         {
-            (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, entryNames, token);
-            T result = DecideOnSnapshot(transaction, decide);
-            if (shard.Header.IsFollowed && transaction.ChangesVersions)
+            while (true)
             {
-                transaction.RecordChange(shard.Header.ChangeGeneration);
-            }
+                if (turn is null && (conflicts > 0 || map.Turns.IsContended(key)))
+                {
+                    turn = await map.Turns.WaitAsync(key, token);
+                }
 
-            // The function has asked for entries that were not read, so it runs again on a larger snapshot.
-            if (transaction.Missing.Count > 0)
-            {
-                entryNames = [.. entryNames.Union(transaction.Missing)];
-                continue;
-            }
+                (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, entryNames, token);
+                T result = DecideOnSnapshot(transaction, decide);
+                if (shard.Header.IsFollowed && transaction.ChangesVersions)
+                {
+                    transaction.RecordChange(shard.Header.ChangeGeneration);
+                }
 
-            if (!transaction.HasChanges)
-            {
-                return result;
-            }
+                // The function has asked for entries that were not read, so it runs again on a larger snapshot.
+                if (transaction.Missing.Count > 0)
+                {
+                    entryNames = [.. entryNames.Union(transaction.Missing)];
+                    continue;
+                }
 
-            // The key is read-only while a split copies it to another shard.
-            if (shard.IsFrozen(key))
-            {
-                waitingForSplitSince = await WaitForSplitAsync(shard, waitingForSplitSince, token);
-                continue;
-            }
+                if (!transaction.HasChanges)
+                {
+                    return result;
+                }
 
-            // A seal means that the bucket is being removed, and a client's write cancels that removal. Cleanup writes
-            // (see ForCleanup) have a null cancelRemoval, and proceed with the seal in place.
-            if (shard.Header.IsSealed && cancelRemoval is not null)
-            {
-                await cancelRemoval(token);
-                await TryUnsealAsync(shard, token);
-                continue;
-            }
+                // The key is read-only while a split copies it to another shard.
+                if (shard.IsFrozen(key))
+                {
+                    waitingForSplitSince = await WaitForSplitAsync(shard, waitingForSplitSince, token);
+                    continue;
+                }
 
-            OperationResult? committed = await TryCommitAsync(shard, transaction);
-            if (committed is not null)
-            {
-                // The write may have waited for the shard's PG, and been applied to an older state of the shard.
-                map.RequireUsable(shard);
-                await RunPostCommitWorkAsync(shard, key, transaction, committed);
-                return result;
-            }
+                // A seal means that the bucket is being removed, and a client's write cancels that removal. Cleanup writes
+                // (see ForCleanup) have a null cancelRemoval, and proceed with the seal in place.
+                if (shard.Header.IsSealed && cancelRemoval is not null)
+                {
+                    await cancelRemoval(token);
+                    await TryUnsealAsync(shard, token);
+                    continue;
+                }
 
-            // Another writer has changed the shard or the entries since they were read.
-            conflicts++;
-            await BackOffAsync(conflicts, token);
+                OperationResult? committed = await TryCommitAsync(shard, transaction);
+                if (committed is not null)
+                {
+                    turn?.Dispose();
+
+                    // The write may have waited for the shard's PG, and been applied to an older state of the shard.
+                    map.RequireUsable(shard);
+                    await RunPostCommitWorkAsync(shard, key, transaction, committed);
+                    return result;
+                }
+
+                // Another writer has changed the shard or the entries since they were read.
+                conflicts++;
+                await BackOffAsync(conflicts, token);
+            }
+        }
+        finally
+        {
+            turn?.Dispose();
         }
     }
 
@@ -244,8 +259,8 @@ internal sealed class BucketIndex(
     }
 
     /// <summary>
-    /// Waits for a random time after repeated conflicts. Many writers of one key would otherwise keep invalidating each
-    /// other's snapshots.
+    /// Waits for a random time after repeated conflicts. The writers of one key in several gateways would otherwise keep
+    /// invalidating each other's snapshots.
     /// </summary>
     private Task BackOffAsync(int conflicts, CancellationToken token)
     {

@@ -42,6 +42,8 @@ internal sealed class ShardMap(
 
     public BucketOptions Options => options;
 
+    public KeyTurns Turns { get; } = new();
+
     public PublishedUsage Usage => _usage ?? LazyInitializer.EnsureInitialized(ref _usage, () => new(this, outages));
 
     /// <summary>The epoch of the last loss of data, or zero.</summary>
