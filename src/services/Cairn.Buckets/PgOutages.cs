@@ -40,7 +40,7 @@ internal sealed class PgOutages(CairnClient client, PoolContext pool)
     {
         if (IsDown(objectName))
         {
-            // A full queue fails an operation at once, which is no answer.
+            // A full queue fails an operation at once, without asking the PG.
             return operation.IsCompletedSuccessfully;
         }
 

@@ -325,6 +325,31 @@ public sealed class MaintenanceOperationTests(GatewayFixture s3) : GatewayTestBa
     }
 
     [Fact]
+    public async Task A_split_that_has_run_out_of_space_does_not_keep_its_keys_from_being_deleted()
+    {
+        await PutAsync("a", "stays");
+        await PutAsync("b", "moves");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Buckets.Index.ShardMap map = (await OpenBucketAsync(cluster, new())).Index.Map;
+        Buckets.Index.IndexShard shard = await map.Editor.ReadActiveAsync("b", default);
+        await map.Editor.CreateTargetAsync(shard, default);
+        ObjectOperation freeze = shard.Change(static header =>
+        {
+            header.State = ShardState.Splitting;
+            header.Boundary = "b";
+        });
+        await map.TryAsync(shard.Id, freeze, default);
+
+        await WhileFullAsync(async () =>
+        {
+            await Client.DeleteObjectAsync(Name, "b");
+            Assert.Equal(["a"], await ListKeysAsync());
+        });
+
+        Assert.Null(await map.TryAsync(shard.Header.Spare, new ObjectOperation().Stat(), default));
+    }
+
+    [Fact]
     [Soak]
     public async Task A_gateway_that_has_been_refused_space_does_not_wait_for_the_hour()
     {

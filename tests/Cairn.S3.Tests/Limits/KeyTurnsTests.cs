@@ -8,24 +8,21 @@ public sealed class KeyTurnsTests
     public async Task The_turns_on_a_key_follow_each_other_and_leave_nothing_behind()
     {
         KeyTurns turns = new();
-        using CancellationTokenSource abandon = new();
-        IDisposable first = await turns.WaitAsync("k", default);
-        Task<IDisposable> second = turns.WaitAsync("k", default);
-        Task<IDisposable> canceled = turns.WaitAsync("k", abandon.Token);
-        Task<IDisposable> last = turns.WaitAsync("k", default);
-        (await turns.WaitAsync("another", default)).Dispose();
-        Assert.False(second.IsCompleted);
+        using KeyTurns.Turn first = new(turns, "k");
+        using KeyTurns.Turn second = new(turns, "k");
+        await first.TakeIfContendedAsync(default);
+        Assert.False(turns.IsContended("k"));
+
+        await first.TakeAsync(default);
+        Task waiting = second.TakeIfContendedAsync(default);
+        await first.TakeAsync(default);
+        Assert.False(waiting.IsCompleted);
 
         first.Dispose();
-        using (await second)
-        {
-            Assert.False(canceled.IsCompleted);
-            await abandon.CancelAsync();
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => canceled);
-        }
-
+        await waiting;
         Assert.True(turns.IsContended("k"));
-        (await last).Dispose();
+
+        second.Dispose();
         Assert.False(turns.IsContended("k"));
     }
 }

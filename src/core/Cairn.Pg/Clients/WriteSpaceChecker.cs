@@ -105,6 +105,7 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
             TruncateOp or ZeroOp => MayRemoveData(step, steps, id),
             WriteFullOp write => write.Data.IsEmpty && MayRemoveData(step, steps, id),
             OmapSetOp or OmapAddOp => ShrinksOmap(steps),
+            SetXattrOp set => ShrinksXattr(set, steps),
 
             // An abandoned upload may be what has filled the pool, and its removal begins with the lock on its intent.
             AcquireLeaseOp => IsExistingIntent(id),
@@ -205,6 +206,20 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         var newEntries = steps.OfType<OmapSetOp>().SelectMany(static step => step.Values);
         long addedBytes = newEntries.Sum(static entry => (long)entry.Key.Length + entry.Value.Length);
         return addedBytes < freedBytes;
+    }
+
+    /// <summary>
+    /// Whether the operation's own condition proves that a step replaces an attribute with a shorter one. That is how a
+    /// bucket's index cancels a split for which there is no space.
+    /// </summary>
+    private static bool ShrinksXattr(SetXattrOp set, IReadOnlyList<ObjectOp> steps)
+    {
+        IEnumerable<CompareXattrOp> conditions = steps.TakeWhile(static step => !step.IsWrite).OfType<CompareXattrOp>();
+        return conditions.Any(condition =>
+            condition.Name == set.Name
+            && condition.Comparison == Comparison.Equal
+            && condition.Value.Length > set.Value.Length
+        );
     }
 
     /// <summary>

@@ -64,70 +64,60 @@ internal sealed class BucketIndex(
     {
         long? waitingForSplitSince = null;
         int conflicts = 0;
-        IDisposable? turn = null;
-        try
+        using KeyTurns.Turn turn = new(map.Turns, key);
+        await turn.TakeIfContendedAsync(token);
+        while (true)
         {
-            while (true)
+            (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, entryNames, token);
+            T result = DecideOnSnapshot(transaction, decide);
+            if (shard.Header.IsFollowed && transaction.ChangesVersions)
             {
-                if (turn is null && (conflicts > 0 || map.Turns.IsContended(key)))
-                {
-                    turn = await map.Turns.WaitAsync(key, token);
-                }
-
-                (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, entryNames, token);
-                T result = DecideOnSnapshot(transaction, decide);
-                if (shard.Header.IsFollowed && transaction.ChangesVersions)
-                {
-                    transaction.RecordChange(shard.Header.ChangeGeneration);
-                }
-
-                // The function has asked for entries that were not read, so it runs again on a larger snapshot.
-                if (transaction.Missing.Count > 0)
-                {
-                    entryNames = [.. entryNames.Union(transaction.Missing)];
-                    continue;
-                }
-
-                if (!transaction.HasChanges)
-                {
-                    return result;
-                }
-
-                // The key is read-only while a split copies it to another shard.
-                if (shard.IsFrozen(key))
-                {
-                    waitingForSplitSince = await WaitForSplitAsync(shard, waitingForSplitSince, token);
-                    continue;
-                }
-
-                // A seal means that the bucket is being removed, and a client's write cancels that removal. Cleanup writes
-                // (see ForCleanup) have a null cancelRemoval, and proceed with the seal in place.
-                if (shard.Header.IsSealed && cancelRemoval is not null)
-                {
-                    await cancelRemoval(token);
-                    await TryUnsealAsync(shard, token);
-                    continue;
-                }
-
-                OperationResult? committed = await TryCommitAsync(shard, transaction);
-                if (committed is not null)
-                {
-                    turn?.Dispose();
-
-                    // The write may have waited for the shard's PG, and been applied to an older state of the shard.
-                    map.RequireUsable(shard);
-                    await RunPostCommitWorkAsync(shard, key, transaction, committed);
-                    return result;
-                }
-
-                // Another writer has changed the shard or the entries since they were read.
-                conflicts++;
-                await BackOffAsync(conflicts, token);
+                transaction.RecordChange(shard.Header.ChangeGeneration);
             }
-        }
-        finally
-        {
-            turn?.Dispose();
+
+            // The function has asked for entries that were not read, so it runs again on a larger snapshot.
+            if (transaction.Missing.Count > 0)
+            {
+                entryNames = [.. entryNames.Union(transaction.Missing)];
+                continue;
+            }
+
+            if (!transaction.HasChanges)
+            {
+                return result;
+            }
+
+            // The key is read-only while a split copies it to another shard.
+            if (shard.IsFrozen(key))
+            {
+                waitingForSplitSince = await WaitForSplitAsync(shard, waitingForSplitSince, token);
+                continue;
+            }
+
+            // A seal means that the bucket is being removed, and a client's write cancels that removal. Cleanup writes
+            // (see ForCleanup) have a null cancelRemoval, and proceed with the seal in place.
+            if (shard.Header.IsSealed && cancelRemoval is not null)
+            {
+                await cancelRemoval(token);
+                await TryUnsealAsync(shard, token);
+                continue;
+            }
+
+            OperationResult? committed = await TryCommitAsync(shard, transaction);
+            if (committed is not null)
+            {
+                turn.Dispose();
+
+                // The write may have waited for the shard's PG, and been applied to an older state of the shard.
+                map.RequireUsable(shard);
+                await RunPostCommitWorkAsync(shard, key, transaction, committed);
+                return result;
+            }
+
+            // Another writer has changed the shard or the entries since they were read.
+            conflicts++;
+            await turn.TakeAsync(token);
+            await BackOffAsync(conflicts, token);
         }
     }
 
@@ -252,7 +242,7 @@ internal sealed class BucketIndex(
         long since = frozenAt ?? time.GetTimestamp();
         if (time.GetElapsedTime(since) > SplitTimeout)
         {
-            await map.EditOnceAsync(shard.Id, () => map.Editor.FinishAsync(shard, token));
+            await map.EditOnceAsync(shard.Id, () => map.Editor.UnfreezeAsync(shard, token));
         }
 
         return since;

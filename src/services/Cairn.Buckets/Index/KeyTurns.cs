@@ -15,40 +15,48 @@ internal sealed class KeyTurns
 
     public bool IsContended(string key) => _lastTurns.ContainsKey(key);
 
-    /// <summary>Waits for the earlier turns on a key. The turn lasts until the result is disposed.</summary>
-    public async Task<IDisposable> WaitAsync(string key, CancellationToken token)
+    /// <summary>Puts a turn at the end of a key's line, and returns the end of the turn before it.</summary>
+    private Task Append(string key, Task end)
     {
-        Turn turn = new(this, key);
-        Task previous;
         lock (_gate)
         {
-            previous = _lastTurns.GetValueOrDefault(key, Task.CompletedTask);
-            _lastTurns[key] = turn.Ended;
-        }
-
-        try
-        {
-            await previous.WaitAsync(token);
-            return turn;
-        }
-        catch (OperationCanceledException)
-        {
-            turn.Dispose();
-            throw;
+            Task previous = _lastTurns.GetValueOrDefault(key, Task.CompletedTask);
+            _lastTurns[key] = end;
+            return previous;
         }
     }
 
-    private sealed class Turn(KeyTurns turns, string key) : IDisposable
+    /// <summary>The turn of one transaction. Once it has been taken, it lasts until it is disposed.</summary>
+    internal sealed class Turn(KeyTurns turns, string key) : IDisposable
     {
-        private readonly TaskCompletionSource _ended = new();
+        private TaskCompletionSource? _end;
 
-        public Task Ended => _ended.Task;
+        /// <summary>Takes the turn only if others already take turns on the key.</summary>
+        public Task TakeIfContendedAsync(CancellationToken token) =>
+            turns.IsContended(key) ? TakeAsync(token) : Task.CompletedTask;
+
+        /// <summary>Waits for the earlier turns on the key, unless this one has already been taken.</summary>
+        public Task TakeAsync(CancellationToken token)
+        {
+            if (_end is not null)
+            {
+                return Task.CompletedTask;
+            }
+
+            _end = new TaskCompletionSource();
+            return turns.Append(key, _end.Task).WaitAsync(token);
+        }
 
         public void Dispose()
         {
+            if (_end is null)
+            {
+                return;
+            }
+
             // The entry stays if a later turn has replaced this one.
-            turns._lastTurns.TryRemove(KeyValuePair.Create(key, Ended));
-            _ended.TrySetResult();
+            turns._lastTurns.TryRemove(KeyValuePair.Create(key, _end.Task));
+            _end.TrySetResult();
         }
     }
 }

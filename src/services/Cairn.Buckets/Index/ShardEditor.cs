@@ -1,4 +1,5 @@
 using Cairn.Buckets.Events;
+using Cairn.Common;
 using OmapEntry = System.Collections.Generic.KeyValuePair<string, System.ReadOnlyMemory<byte>>;
 
 namespace Cairn.Buckets.Index;
@@ -205,14 +206,28 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
-        string newSpare = map.Options.NewId();
-        ObjectOperation cancel = shard.Change(header =>
+        await map.TryAsync(shard.Id, CreateCancellation(shard), token);
+    }
+
+    /// <summary>
+    /// Finishes a split that keeps a writer waiting. If there is no space for its copy, the split is canceled, so that
+    /// its keys can be deleted.
+    /// </summary>
+    public async Task UnfreezeAsync(IndexShard shard, CancellationToken token)
+    {
+        try
         {
-            header.State = ShardState.Active;
-            header.Boundary = "";
-            header.Spare = newSpare;
-        });
-        await map.TryAsync(shard.Id, cancel, token);
+            await FinishAsync(shard, token);
+        }
+        catch (NoSpaceException)
+        {
+            // Only this change keeps another gateway from linking to the target, so the removal must follow it.
+            OperationResult? canceled = await map.TryAsync(shard.Id, CreateCancellation(shard), token);
+            if (canceled is not null)
+            {
+                await RemoveAsync(shard.Header.Spare, CancellationToken.None);
+            }
+        }
     }
 
     /// <summary>Removes the entries of a key and of all later ones, without changing the shard's counters.</summary>
@@ -280,6 +295,20 @@ internal readonly struct ShardEditor(ShardMap map)
         }
 
         return total;
+    }
+
+    /// <summary>Returns the change that gives up a split. It shortens the header, so a full OSD accepts it.</summary>
+    private ObjectOperation CreateCancellation(IndexShard shard)
+    {
+        Invariant.Require(shard.Header.State == ShardState.Splitting, $"the index shard '{shard.Id}' is not splitting");
+
+        string newSpare = map.Options.NewId();
+        return shard.Change(header =>
+        {
+            header.State = ShardState.Active;
+            header.Boundary = "";
+            header.Spare = newSpare;
+        });
     }
 
     private Task RunStepAsync(IndexShard shard, CancellationToken token) =>
