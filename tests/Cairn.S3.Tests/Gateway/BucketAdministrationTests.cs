@@ -203,6 +203,21 @@ public sealed class BucketAdministrationTests(GatewayFixture s3) : GatewayTestBa
     }
 
     [Fact]
+    public async Task Emptying_records_that_it_bypasses_a_retention_in_governance_mode()
+    {
+        await EnableObjectLockAsync();
+        await PutLockedAsync("governed", ObjectLockMode.Governance, days: 5);
+
+        await RunAsync("empty", Confirm);
+
+        Assert.Matches($"s3 bucket empty {Name} # owner alice; .*1 in governance", await S3.Cluster.CairnAsync("log"));
+    }
+
+    [Fact]
+    public async Task Compression_is_not_switched_off_by_a_command_without_a_state() =>
+        ErrorAssert.Printed(ErrorCode.Usage, await FailAsync("compression"));
+
+    [Fact]
     public async Task An_invalid_document_is_shown_safely_and_can_be_removed()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();

@@ -8,6 +8,24 @@ namespace Cairn.S3.Tests.Gateway;
 public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
 {
     [Theory]
+    [InlineData("data\r\n--B--\r\n", true)]
+    [InlineData("data\r\n--B\r\nContent-Disposition: form-data; name=submit\r\n\r\nSend\r\n--B--\r\n", true)]
+    [InlineData("data\r\n--Bx more\r\n\r\ndata\r\n--B--\r\n", false)]
+    [InlineData("data\r\n--B", false)]
+    public async Task A_form_is_stored_only_if_it_is_valid_up_to_its_end(string fileAndRest, bool isValid)
+    {
+        await AllowAnyoneAsync();
+        using StringContent form = new(
+            "--B\r\nContent-Disposition: form-data; name=key\r\n\r\nk\r\n"
+                + $"--B\r\nContent-Disposition: form-data; name=file\r\n\r\n{fileAndRest}",
+            System.Net.Http.Headers.MediaTypeHeaderValue.Parse("multipart/form-data; boundary=B")
+        );
+
+        Assert.Equal(isValid, await SendAsync("POST", $"/{Name}", form) == "OK");
+        Assert.Equal(isValid ? ["k"] : [], await ListKeysAsync());
+    }
+
+    [Theory]
     [InlineData(
         """
             "Action": "s3:PutObject", "Condition": {"Null": {"s3:if-none-match": "true"}}

@@ -196,6 +196,41 @@ public sealed class TemporaryCredentialTests(GatewayFixture s3) : GatewayTestBas
     }
 
     [Fact]
+    public async Task The_restriction_of_a_key_still_refers_to_its_user_in_a_role()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        await CreateRoleAsync(await CreateAdministratorAsync(store), TrustAdministrator());
+        string policy = Path.Combine(S3.Cluster.DataDirectory, $"{Name}.json");
+        await File.WriteAllTextAsync(
+            policy,
+            """
+            {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"},
+              {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": "arn:aws:s3:::*/${aws:username}"}]}
+            """
+        );
+        Credentials session = await AssumeRoleAsync(await CreateKeyAsync($"admin{Name}", "--policy", policy));
+        using AmazonS3Client client = S3.Gateways[1].Connect(session);
+
+        await client.DeleteObjectAsync(Name, "another");
+        Assert.Equal("AccessDenied", await GetErrorAsync(client.DeleteObjectAsync(Name, $"admin{Name}")));
+    }
+
+    [Fact]
+    public async Task The_name_of_a_removed_user_is_reused_only_under_its_old_path()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        AWSCredentials admin = await CreateAdministratorAsync(await BucketStore.OpenAsync(cluster, new(), default));
+        await CallAsync(admin, "CreateUser", $"UserName={Name}", "Path=/admins/");
+        await CallAsync(admin, "DeleteUser", $"UserName={Name}");
+
+        XElement elsewhere = await CallAsync(admin, "CreateUser", $"UserName={Name}", "Path=/guests/");
+        Assert.Equal("EntityAlreadyExists", Find(elsewhere, "Code"));
+        XElement recreated = await CallAsync(admin, "CreateUser", $"UserName={Name}", "Path=/admins/");
+        Assert.Equal(Name, Find(recreated, "UserName"));
+    }
+
+    [Fact]
     public async Task A_denial_finds_a_user_and_a_role_by_the_ARNs_that_IAM_reports()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();

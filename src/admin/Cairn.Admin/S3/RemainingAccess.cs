@@ -26,7 +26,7 @@ internal static class RemainingAccess
     }
 
     public static string DescribeNotification(NotificationRule rule) =>
-        $"the endpoint {rule.Endpoint} gets {string.Join(", ", rule.Events)} for the keys {rule.Prefix}*{rule.Suffix}";
+        $"a rule sends the endpoint {rule.Endpoint} {string.Join(", ", rule.Events)} for the keys {rule.Prefix}*{rule.Suffix}";
 
     private static List<string> DescribePolicy(string json)
     {

@@ -372,7 +372,7 @@ public sealed class S3BucketAdmin
             bool mayHaveLocks = HasObjectLock(record) || reason is not null;
             LockCounts locks = mayHaveLocks ? await emptier.CountLocksAsync(token) : default;
             RequireConsent(record, usage, locks, options);
-            if (reason is not null)
+            if (reason is not null || locks.Governance > 0)
             {
                 string contents = $"{usage.Objects} version(s), {DescribeLocks(locks)}";
                 await AuditOverrideAsync($"{command} {record.Name}", reason, record, contents, token);
@@ -453,15 +453,17 @@ public sealed class S3BucketAdmin
     }
 
     /// <summary>Adds an override to the cluster log. If that fails, the caller must not remove anything.</summary>
+    /// <param name="reason">Null if only retentions in governance mode are bypassed.</param>
     private Task AuditOverrideAsync(
         string command,
-        string reason,
+        string? reason,
         BucketRecord bucket,
         string contents,
         CancellationToken token
     )
     {
-        string line = $"s3 bucket {command} --override-locks --reason '{reason}' # owner {bucket.Owner}; {contents}";
+        string options = reason is null ? "" : $" --override-locks --reason '{reason}'";
+        string line = $"s3 bucket {command}{options} # owner {bucket.Owner}; {contents}";
         return new ClusterAdmin(_monitors).AuditAsync(PrintableText.Sanitize(line), token);
     }
 }

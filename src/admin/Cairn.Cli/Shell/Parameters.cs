@@ -221,7 +221,13 @@ internal static class Parameters
             return text == on;
         }
 
-        return Value(name, description, Parse);
+        // The parser would let a Boolean argument be left out, and then choose the second word.
+        Parameter<bool> choice = Value(name, description, Parse);
+        choice.Configure(
+            argument => argument.Arity = ArgumentArity.ExactlyOne,
+            option => option.Arity = ArgumentArity.ExactlyOne
+        );
+        return choice;
     }
 
     public static AdminException Invalid(string what, string text, string expected) =>

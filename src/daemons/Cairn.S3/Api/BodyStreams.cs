@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using Cairn.Buckets.Export;
 using Cairn.S3.Limits;
+using Microsoft.AspNetCore.WebUtilities;
 
 namespace Cairn.S3.Api;
 
@@ -65,6 +66,52 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier, 
         }
 
         return written;
+    }
+}
+
+/// <summary>
+/// The file of a form. It ends only after the rest of the form has been parsed, because a file that contains the boundary
+/// would otherwise be cut off without an error.
+/// </summary>
+internal sealed class FormFileStream(Stream file, MultipartReader form) : ForwardStream
+{
+    // As in S3, the fields after the file are ignored. A form usually has only its button there.
+    private const int MaxLaterFields = 16;
+    private const int MaxLaterFieldBytes = 4096;
+
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            int length = await file.ReadAsync(buffer, cancellationToken);
+            if (length == 0)
+            {
+                await SkipLaterFieldsAsync(cancellationToken);
+            }
+
+            return length;
+        }
+        catch (InvalidDataException)
+        {
+            throw new S3Exception(MalformedPOSTRequest, "What follows the file is not valid multipart/form-data.");
+        }
+    }
+
+    private async Task SkipLaterFieldsAsync(CancellationToken token)
+    {
+        form.BodyLengthLimit = MaxLaterFieldBytes;
+        for (int count = 0; count <= MaxLaterFields; count++)
+        {
+            MultipartSection? field = await form.ReadNextSectionAsync(token);
+            if (field is null)
+            {
+                return;
+            }
+
+            Require(field.ContentDisposition is not null, MalformedPOSTRequest, "The file contains the boundary.");
+        }
+
+        throw new S3Exception(MalformedPOSTRequest, $"Only {MaxLaterFields} fields can follow the file.");
     }
 }
 

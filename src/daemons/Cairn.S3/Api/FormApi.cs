@@ -30,7 +30,11 @@ internal static class FormApi
     {
         // The request must be anonymous so far, because a signature in its headers would not cover the fields.
         Require(call.User is null, InvalidArgument, "A form must be signed with its policy.");
-        (Dictionary<string, string> fields, FileMultipartSection file) = await ReadFieldsAsync(call);
+        MultipartReader form = new(GetBoundary(call.Request), call.Body.Prefetched!, BufferBytes)
+        {
+            HeadersLengthLimit = MaxSectionHeaderBytes,
+        };
+        (Dictionary<string, string> fields, FileMultipartSection file) = await ReadFieldsAsync(form, call.Token);
         ResolveTarget(call.Request, fields, file);
 
         // The form contains a policy that restricts its fields. The policy's signature identifies call.User.
@@ -50,7 +54,10 @@ internal static class FormApi
             maxLength = await call.Bucket.LimitLengthAsync(call.Key, minLength: 0, maxLength, call.Token);
         }
 
-        PipeReader reader = PipeReader.Create(file.Section.Body, new StreamPipeReaderOptions(bufferSize: BufferBytes));
+        PipeReader reader = PipeReader.Create(
+            new FormFileStream(file.Section.Body, form),
+            new StreamPipeReaderOptions(bufferSize: BufferBytes)
+        );
         try
         {
             using VerifiedBody body = new(reader, new PayloadVerifier(call.Request, signer: null), call.Meter);
@@ -157,18 +164,13 @@ internal static class FormApi
     /// Reads the body up to the start of the file. The names of the fields are converted to lowercase.
     /// </summary>
     private static async Task<(Dictionary<string, string> Fields, FileMultipartSection File)> ReadFieldsAsync(
-        S3Call call
+        MultipartReader reader,
+        CancellationToken token
     )
     {
-        string boundary = GetBoundary(call.Request);
-        MultipartReader reader = new(boundary, call.Body.Prefetched!, BufferBytes)
-        {
-            HeadersLengthLimit = MaxSectionHeaderBytes,
-        };
-
         try
         {
-            return await ReadSectionsAsync(reader, call.Token);
+            return await ReadSectionsAsync(reader, token);
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or InvalidOperationException)
         {

@@ -135,14 +135,14 @@ internal sealed class PolicyContext(S3Call call)
             return null;
         }
 
-        if (call.Request["authorization"] is not null)
+        // The fields of a form have replaced its headers, and can have any name.
+        bool isForm = call.Body.Prefetched is not null && call.Request.Bucket != "";
+        if (isForm)
         {
-            return "REST-HEADER";
+            return "POST";
         }
 
-        bool isPresigned =
-            call.Request.Query.ContainsKey("X-Amz-Algorithm") || call.Request.Query.ContainsKey("AWSAccessKeyId");
-        return isPresigned ? "REST-QUERY-STRING" : "POST";
+        return call.Request["authorization"] is null ? "REST-QUERY-STRING" : "REST-HEADER";
     }
 
     private string? GetSignatureVersion() =>

@@ -199,8 +199,8 @@ internal sealed class EventSurvey(
         if (excluded is not null)
         {
             return $"the events of bucket '{excluded.Bucket}' wait, because the endpoint '{safeName}' does not admit "
-                + $"its owner; add the owner with 'cairn s3 endpoint add {safeName} URL --replace --user USER', or "
-                + "remove the bucket's rule with an S3 client";
+                + $"its owner; repeat 'cairn s3 endpoint add {safeName} URL --replace' with all its options and a "
+                + "further --user, or remove the bucket's rule with an S3 client";
         }
 
         return FindDelay(name, backlogs);

@@ -3,7 +3,10 @@ using Cairn.Buckets.Catalog;
 namespace Cairn.S3.Iam;
 
 /// <summary>The actions of IAM on users, groups and roles.</summary>
-/// <remarks>The name of a removed user or role can be reused, because tools such as OpenTofu recreate them.</remarks>
+/// <remarks>
+/// The name of a removed user or role can be reused, because tools such as OpenTofu recreate them. The new one gets the
+/// old one's rights in policies and ACLs, so it must have the same path, by which the right to create it is delegated.
+/// </remarks>
 internal static class IamIdentityApi
 {
     public static Task<XElement?[]> GetAsync(IamCall call) => Task.FromResult(Describe(call.Holder));
@@ -17,7 +20,8 @@ internal static class IamIdentityApi
             MaxBuckets = UserDirectory.DefaultMaxBuckets,
             Iam = call.ParseAttributes(),
         };
-        return Describe(await call.Store.Users.CreateAsync(user, key: null, reuseName: true, call.Token));
+        bool reuseName = await call.Identities.ReplacesRemovedAsync(user, call.Token);
+        return Describe(await call.Store.Users.CreateAsync(user, key: null, reuseName, call.Token));
     }
 
     public static Task<XElement?[]> ListUsersAsync(IamCall call) =>
@@ -101,7 +105,8 @@ internal static class IamIdentityApi
             BucketOwner = call.S3.Caller.BucketOwner ?? "",
             Iam = call.ParseAttributes(),
         };
-        return Describe(await call.Identities.Roles.CreateAsync(role, reuseName: true, call.Token));
+        bool reuseName = await call.Identities.ReplacesRemovedAsync(role, call.Token);
+        return Describe(await call.Identities.Roles.CreateAsync(role, reuseName, call.Token));
     }
 
     public static Task<XElement?[]> ListRolesAsync(IamCall call) =>

@@ -60,7 +60,8 @@ internal sealed class Session
         Policy[] restrictions = [.. user.Restrictions, .. _restrictions];
         if (Record.Role is not null)
         {
-            return await GetRoleAsync(view, restrictions, token);
+            Caller role = await GetRoleAsync(view, restrictions, token);
+            return role with { AssumedBy = user };
         }
 
         Dictionary<string, string[]> attributes = new(

@@ -3,6 +3,10 @@ namespace Cairn.Buckets.Catalog;
 /// <summary>The steps of a transaction that users, groups and roles have in common.</summary>
 internal readonly struct IdentityEditor(BucketStore store)
 {
+    /// <summary>Returns the record that remains of a removed user or role.</summary>
+    public static ReferenceRecord CreateTombstone(IPolicyHolder removed) =>
+        new() { Name = removed.Name, Path = removed.Iam?.Path ?? "" };
+
     public IdentityLinks Links => new(store);
 
     public static async Task<IPolicyHolder?> FindAsync(CatalogTransaction transaction, IdentityReference identity) =>

@@ -1,3 +1,5 @@
+using Cairn.Buckets.Policies;
+
 namespace Cairn.Buckets.Catalog;
 
 /// <summary>
@@ -21,6 +23,21 @@ public sealed class IdentityStore(BucketStore store)
     /// <summary>Reads the record of a user, a group or a role.</summary>
     public Task<IPolicyHolder> GetAsync(IdentityReference identity, CancellationToken token) =>
         store.Catalog.UpdateAsync(transaction => IdentityEditor.GetAsync(transaction, identity), token);
+
+    /// <summary>Returns whether a removed user or role had the name and the path of a new one.</summary>
+    public async Task<bool> ReplacesRemovedAsync(IPolicyHolder created, CancellationToken token)
+    {
+        string prefix = created is RoleRecord ? S3Catalog.RemovedRoles : S3Catalog.RemovedUsers;
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        ReferenceRecord? removed = await view.FindAsync<ReferenceRecord>(prefix, created.Name, token);
+        if (removed is null)
+        {
+            return false;
+        }
+
+        string removedPath = Arns.GetPath(new IamAttributes { Path = removed.Path });
+        return removedPath == Arns.GetPath(created.Iam);
+    }
 
     /// <summary>Lists the users whose names come after a given one.</summary>
     public IAsyncEnumerable<UserRecord> ListUsersAsync(string after, CancellationToken token) =>

@@ -110,7 +110,7 @@ public sealed class RoleDirectory(BucketStore store)
         {
             RoleRecord role = await GetAsync(transaction, name);
             IdentityEditor.Remove(transaction, role, dependents);
-            transaction.Set(S3Catalog.RemovedRoles + role.Name, new ReferenceRecord { Name = role.Name });
+            transaction.Set(S3Catalog.RemovedRoles + role.Name, IdentityEditor.CreateTombstone(role));
             return role;
         }
     }

@@ -219,7 +219,7 @@ public sealed class UserDirectory(BucketStore store)
 
         transaction.Remove(S3Catalog.Emails + user.Email);
         IdentityEditor.Remove(transaction, user, dependents);
-        transaction.Set(S3Catalog.RemovedUsers + user.Name, new ReferenceRecord { Name = user.Name });
+        transaction.Set(S3Catalog.RemovedUsers + user.Name, IdentityEditor.CreateTombstone(user));
         return user;
     }
 

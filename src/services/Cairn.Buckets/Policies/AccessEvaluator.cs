@@ -69,8 +69,11 @@ public static class AccessEvaluator
     /// <param name="bucket">Null if the action is not on an existing bucket.</param>
     public static bool IsExplicitlyDenied(AccessRequest request, BucketAccess? bucket)
     {
-        IEnumerable<Policy> policies = request.Caller.Policies.Concat(request.Caller.Restrictions);
-        if (policies.Any(policy => policy.Evaluate(request) == PolicyEffect.Deny))
+        IEnumerable<PolicyEffect> ofPolicies = request.Caller.Policies.Select(policy => policy.Evaluate(request));
+        IEnumerable<PolicyEffect> ofRestrictions = request.Caller.Restrictions.Select(restriction =>
+            EvaluateRestriction(restriction, request)
+        );
+        if (ofPolicies.Concat(ofRestrictions).Contains(PolicyEffect.Deny))
         {
             return true;
         }
@@ -97,7 +100,7 @@ public static class AccessEvaluator
         IReadOnlyList<Policy> restrictions = request.Caller.Restrictions;
         for (int i = 0; i < restrictions.Count; i++)
         {
-            if (restrictions[i].Evaluate(request) != PolicyEffect.Allow)
+            if (EvaluateRestriction(restrictions[i], request) != PolicyEffect.Allow)
             {
                 return PolicyEffect.Deny;
             }
@@ -112,6 +115,17 @@ public static class AccessEvaluator
         }
 
         return strongest;
+    }
+
+    private static PolicyEffect EvaluateRestriction(Policy restriction, AccessRequest request)
+    {
+        Caller? user = request.Caller.AssumedBy;
+        if (user is not null && user.Restrictions.Contains(restriction))
+        {
+            return restriction.Evaluate(request with { Caller = user });
+        }
+
+        return restriction.Evaluate(request);
     }
 
     private static PolicyEffect EvaluateBucketPolicy(AccessRequest request, BucketAccess bucket)

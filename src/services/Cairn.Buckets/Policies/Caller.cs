@@ -41,6 +41,12 @@ public sealed record Caller
     public IReadOnlyList<Policy> Restrictions { get; init; } = [];
 
     /// <summary>
+    /// The user whose access key has assumed the role, or null. The variables in the restriction of that key still refer
+    /// to this user.
+    /// </summary>
+    public Caller? AssumedBy { get; init; }
+
+    /// <summary>
     /// The condition keys that describe the caller, such as aws:username or a claim of its token. Only these can be
     /// policy variables. The dictionary must ignore case.
     /// </summary>
