@@ -1,9 +1,11 @@
+using System.Buffers;
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
+using Cairn.Common;
 
 namespace Cairn.Backups;
 
@@ -281,12 +283,24 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public Task<int> WriteIndexAsync(string name, long segment, SegmentIndex index, CancellationToken token) =>
         WriteAsync(GetIndexPath(name, segment), index.ToByteArray(), token);
 
-    /// <summary>Compresses a pack, and returns the function that uploads it.</summary>
+    /// <summary>Compresses a pack, and returns the function that uploads it, which may be called only once.</summary>
     public Func<CancellationToken, Task<int>> EncodePack(string name, long segment, int number, ReadOnlySpan<byte> data)
     {
         string path = GetPackPath(name, segment, number);
-        ArraySegment<byte> stored = codec.Encode(path, data);
-        return token => StoreAsync(path, stored, token);
+
+        // A new array for each pack would cost a thousand page faults, and frequent full collections.
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(codec.GetMaxStoredBytes(data.Length));
+        ArraySegment<byte> stored = codec.Encode(path, data, buffer);
+        return UploadAsync;
+
+        async Task<int> UploadAsync(CancellationToken token)
+        {
+            int storedBytes = await StoreAsync(path, stored, token);
+
+            // The buffer is not returned in a finally block, because a failed or canceled request may still use it.
+            BufferRelease.ReturnToSharedPool(buffer, storedBytes);
+            return storedBytes;
+        }
     }
 
     public async Task<IEnumerable<SegmentObjects>> ReadManifestAsync(string name, CancellationToken token)

@@ -42,16 +42,24 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// <summary>Identifies the key without revealing it.</summary>
     public string KeyCheck { get; } = CreateKeyCheck(key);
 
+    /// <summary>Returns the most bytes that the stored form of an object of this length can have.</summary>
+    public int GetMaxStoredBytes(int contentBytes) => _frameOffset + Compressor.GetCompressBound(contentBytes) + TagBytes;
+
     /// <summary>
     /// Returns the stored form of an object: a salt if it is encrypted, the compressed frame, and a tag.
     /// </summary>
     public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content)
     {
-        using Compressor zstd = new(CompressionLevel);
-        int maxFrameBytes = Compressor.GetCompressBound(content.Length);
+        byte[] stored = GC.AllocateUninitializedArray<byte>(GetMaxStoredBytes(content.Length));
+        return Encode(path, content, stored);
+    }
 
+    /// <summary>Writes the stored form of an object to the start of an array, and returns that part of it.</summary>
+    /// <param name="stored">Must have the length that <see cref="GetMaxStoredBytes"/> returns, or more.</param>
+    public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content, byte[] stored)
+    {
         // _frameOffset is the length of the salt, which is 0 without encryption.
-        byte[] stored = GC.AllocateUninitializedArray<byte>(_frameOffset + maxFrameBytes + TagBytes);
+        using Compressor zstd = new(CompressionLevel);
         int frameBytes = zstd.Wrap(content, stored.AsSpan(_frameOffset));
 
         Span<byte> frame = stored.AsSpan(_frameOffset, frameBytes);

@@ -12,6 +12,7 @@ internal interface IBackupStore : IDisposable
     Task<byte[]?> ReadAsync(string path, CancellationToken token);
 
     /// <summary>Stores an object atomically and durably.</summary>
+    /// <param name="content">The caller may reuse it once the write has succeeded.</param>
     Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token);
 
     /// <summary>Deletes an object durably, if it exists.</summary>
