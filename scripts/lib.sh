@@ -3,6 +3,7 @@
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 TOOLS=$ROOT/artifacts/tools
+NODE_VERSION_MIN=26
 # shellcheck disable=SC2034 # The scripts that source this file use these variables.
 {
     BIN=$ROOT/artifacts/bin
@@ -136,10 +137,19 @@ need_grpc_python() {
     fi
 }
 
+# Debian's own Node.js is too old, so it is not installed automatically.
+need_node() {
+    local major_version
+    major_version=$(node --print 'parseInt(process.versions.node)' 2>/dev/null) || major_version=0
+    if [ "$major_version" -lt "$NODE_VERSION_MIN" ] || ! command -v npm >/dev/null; then
+        fail "Node.js $NODE_VERSION_MIN or later, with npm, is not installed: see https://nodejs.org/en/download"
+    fi
+}
+
 # Installs the packages of the Node.js samples in artifacts/node, unless those of the same lock file are already there.
 need_grpc_node() {
     local node_directory=$ROOT/artifacts/node lock_file=$ROOT/docs/samples/package-lock.json
-    need node nodejs npm npm
+    need_node
     if cmp -s "$lock_file" "$node_directory/installed"; then
         return 0
     fi
@@ -166,11 +176,11 @@ need_linker() {
 }
 
 need_dotnet() {
-    command -v dotnet >/dev/null || fail "the .NET 10 SDK is not installed: see https://dotnet.microsoft.com/download"
+    command -v dotnet >/dev/null || fail "the .NET 11 SDK is not installed: see https://dotnet.microsoft.com/download"
     dotnet --version &>/dev/null ||
         fail "no installed .NET SDK matches global.json: $(dotnet --list-sdks | tr '\n' ';')"
     # The build bundles the console's front end.
-    need node nodejs npm npm
+    need_node
 }
 
 # Compilers and tests run so briefly that much of their CPU time goes to the JIT compiler. These settings do not affect

@@ -27,6 +27,7 @@ const credentials = grpc.credentials.createSsl(
   readFileSync(join(tlsDirectory, "ca.crt")),
   readFileSync(join(tlsDirectory, `${entity}.key`)),
   readFileSync(join(tlsDirectory, `${entity}.crt`)),
+  { checkServerIdentity: checkOsdName },
 );
 
 // The client's ID and a sequence number identify each operation, so that an OSD recognizes one that is sent again.
@@ -40,6 +41,16 @@ const channelsByAddress = new Map();
 function createRandomId() {
   const id = randomBytes(8).readBigUInt64LE() | 1n;
   return id.toString();
+}
+
+// Replaces the default check of Node.js, which refuses a name that ends in a number, such as "osd.0".
+// Node.js has already verified that the cluster's CA has signed the certificate.
+function checkOsdName(expectedName, certificate) {
+  const names = certificate.subjectaltname?.split(", ") ?? [];
+  if (!names.includes(`DNS:${expectedName}`)) {
+    return new Error(`the server's certificate is not that of ${expectedName}`);
+  }
+  return undefined;
 }
 
 function getChannel(osd, address) {

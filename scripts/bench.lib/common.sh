@@ -5,7 +5,7 @@
 
 BENCHMARKS_PROJECT=$ROOT/tests/Cairn.Benchmarks
 # shellcheck disable=SC2034 # The benchmarks use it.
-BENCHMARKS_ASSEMBLY=$BENCHMARKS_PROJECT/bin/Release/net10.0/Cairn.Benchmarks.dll
+BENCHMARKS_ASSEMBLY=$BENCHMARKS_PROJECT/bin/Release/net11.0/Cairn.Benchmarks.dll
 
 # build_benchmarks: builds BENCHMARKS_ASSEMBLY.
 build_benchmarks() {

@@ -21,7 +21,7 @@ build_test_project() {
 
 # test_executable NAME: prints the path of the executable that build_test_project builds.
 test_executable() {
-    echo "$ROOT/tests/$1/bin/Release/net10.0/$1"
+    echo "$ROOT/tests/$1/bin/Release/net11.0/$1"
 }
 
 # print_io_commands STOP_FILE: prints commands for qemu-io until the file exists. They write a pattern to scattered

@@ -32,7 +32,7 @@ sleep inf
 FIO = ["sh", "-c", FIO_SCRIPT]
 DD = ["sh", "-c", DD_SCRIPT]
 
-LOOP_NBD = ROOT / "tests/Cairn.LoopNbd/bin/Release/net10.0/Cairn.LoopNbd"
+LOOP_NBD = ROOT / "tests/Cairn.LoopNbd/bin/Release/net11.0/Cairn.LoopNbd"
 
 
 def claim(name, file_system, size="1Gi", **annotations):

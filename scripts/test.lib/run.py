@@ -42,7 +42,7 @@ PURE_TESTS = [
     "Cairn.Volumes.Tests",
 ]
 IO_TESTS = ["Cairn.Messaging.Tests", "Cairn.Nbd.Tests", "Cairn.Osd.Tests", "Cairn.Store.Tests"]
-TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net10.0/Cairn.TestHost"
+TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net11.0/Cairn.TestHost"
 NATIVE_BUILD = "native executable"
 FORMAT_CHECK = "formatting"
 LOW_PRIORITY = ["nice", "-n", "10"]
@@ -232,7 +232,7 @@ def run_project(name, options):
     """Runs the test executable of one project."""
     directory = ROOT / "tests" / name
     filters = get_filters(name, options)
-    command = [directory / "bin/Release/net10.0" / name]
+    command = [directory / "bin/Release/net11.0" / name]
     command += ["--progress", "off", "--ansi", "off", "--long-running", "120", "--xunit-diagnostics", "on"]
     command += ["--results-directory", LOGS, "--report-xunit-xml", "--report-xunit-xml-filename", get_report(name).name]
     if name not in PROCESS_TESTS:

@@ -43,7 +43,7 @@ public sealed partial class LinkedPackagesTests
         JsonElement
             .Parse(File.ReadAllText(Path.Combine(ProjectFile.Root, "src/app/Cairn.App/packages.lock.json")))
             .GetProperty("dependencies")
-            .GetProperty("net10.0")
+            .GetProperty("net11.0")
             .EnumerateObject()
             .Where(static p => p.Value.GetProperty("type").GetString() != "Project")
             .Select(static p => (p.Name, p.Value.GetProperty("resolved").GetString()!))

@@ -30,6 +30,18 @@ public sealed class BadInputTests
         ErrorAssert.Printed(ErrorCode.Usage, result.Error, daemon, "--conf");
     }
 
+    /// <summary>This needs the native executable, because CoreCLR does not start without a standard input.</summary>
+    [Fact]
+    public async Task Printing_fails_if_both_standard_input_and_output_are_closed()
+    {
+        string[] arguments = ["-c", "exec \"$0\" config help <&- >&-", CairnExecutable.GetPath("cairn")];
+
+        ProcessResult result = await CairnExecutable.RunAsync("/bin/sh", arguments);
+
+        Assert.Equal(1, result.ExitCode);
+        ErrorAssert.Printed(ErrorCode.IoError, result.Error, "cairn", "standard output: it is closed");
+    }
+
     [Fact]
     public async Task Invalid_requests_are_rejected_with_the_reason()
     {

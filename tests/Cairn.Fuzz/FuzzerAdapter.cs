@@ -12,9 +12,7 @@ internal static class FuzzerAdapter
     /// <summary>Adds coverage counters to the product's assemblies in a copy of this program's directory.</summary>
     public static void Instrument(string directory)
     {
-        // The Zstandard library is unsafe code that reads untrusted backups, so its coverage counts too.
-        string[] assemblies = [.. FindProductAssemblies(directory), Path.Combine(directory, "ZstdSharp.dll")];
-        foreach (string assembly in assemblies)
+        foreach (string assembly in FindProductAssemblies(directory))
         {
             Fuzzer.Instrument(assembly, matcher: static _ => true, Options.Value);
         }

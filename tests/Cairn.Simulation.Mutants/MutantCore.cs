@@ -149,7 +149,7 @@ public sealed partial class MutantCore
 
     private static bool IsCompiled(string project, string file)
     {
-        string generated = $"{project}/obj/Release/net10.0";
+        string generated = $"{project}/obj/Release/net11.0";
         bool isProtocol = file.StartsWith($"{generated}/cairn/", StringComparison.Ordinal);
         bool isGlobalUsings = file == $"{generated}/{Path.GetFileName(project)}.GlobalUsings.g.cs";
         bool isBuildOutput =

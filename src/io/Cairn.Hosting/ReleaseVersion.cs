@@ -12,7 +12,7 @@ public static class ReleaseVersion
     public static string Text { get; } = AbbreviateCommitHash(ReadInformationalVersion());
 
     /// <summary>
-    /// The version with the runtime, such as "0.1.0+75f2b43 (.NET 10.0.16)". The executables embed .NET, so updating
+    /// The version with the runtime, such as "0.1.0+75f2b43 (.NET 11.0.0)". The executables embed .NET, so updating
     /// the host does not update it.
     /// </summary>
     public static string WithRuntime => $"{Text} ({RuntimeInformation.FrameworkDescription})";

@@ -13,8 +13,8 @@ public abstract class SimulationContext : SynchronizationContext;
 /// </summary>
 /// <remarks>
 /// Code that runs in the simulator must not use the thread pool. That rules out <c>Task.Run</c>, <c>Parallel</c>,
-/// <c>SemaphoreSlim</c> waits with a token or timeout, and <c>AsTask</c> on a value task that completes asynchronously.
-/// The other cases have replacements here.
+/// <c>SemaphoreSlim</c> waits with a token or timeout, <c>AsTask</c> on a value task that completes asynchronously, and
+/// <c>Append</c> and <c>Prepend</c> on asynchronous sequences. The other cases have replacements here.
 /// </remarks>
 public static class TaskContextExtensions
 {

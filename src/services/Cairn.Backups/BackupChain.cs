@@ -291,10 +291,16 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         // A new array for each pack would cost a thousand page faults, and frequent full collections.
         byte[] buffer = ArrayPool<byte>.Shared.Rent(codec.GetMaxStoredBytes(data.Length));
         ArraySegment<byte> stored = codec.Encode(path, data, buffer);
+        bool isUploadStarted = false;
         return UploadAsync;
 
         async Task<int> UploadAsync(CancellationToken token)
         {
+            Invariant.Require(
+                !isUploadStarted,
+                $"{path} would be uploaded again, from a buffer that may have been reused"
+            );
+            isUploadStarted = true;
             int storedBytes = await StoreAsync(path, stored, token);
 
             // The buffer is not returned in a finally block, because a failed or canceled request may still use it.

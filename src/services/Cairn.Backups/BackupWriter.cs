@@ -335,9 +335,11 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     private async IAsyncEnumerable<ChangedSegment> ListChangesAsync([EnumeratorCancellation] CancellationToken token)
     {
         // The extents are enumerated by hand, so that the query behind each step is rate-limited like a read. If the
-        // volume has shrunk, the range that its last segment has lost is appended as a hole.
+        // volume has shrunk, the range that its last segment has lost is appended as a hole. Append would do that
+        // on the thread pool, which the simulator does not allow.
+        VolumeExtent[] truncated = [GetTruncatedRange()];
         await using IAsyncEnumerator<VolumeExtent> extents = MapChangesAsync(token)
-            .Append(GetTruncatedRange())
+            .Concat(truncated.ToAsyncEnumerable())
             .GetAsyncEnumerator(token);
 
         ChangedSegment? current = null;

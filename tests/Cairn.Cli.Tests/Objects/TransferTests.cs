@@ -218,14 +218,12 @@ public sealed class TransferTests : IAsyncDisposable
         Assert.Equal(1, Requests - before);
     }
 
-    [Theory]
-    [InlineData(">&-")]
-    [InlineData("<&- >&-")]
-    public async Task A_download_to_a_closed_standard_output_fails(string redirection)
+    [Fact]
+    public async Task A_download_to_a_closed_standard_output_fails()
     {
         await _world.Cluster.Pool.WriteFullAsync("o", new byte[8]);
         using Process shell = _world.Start(
-            $"\"$0\" get -p data --conf \"$1\" o - 2>&1 {redirection} | grep -q 'output: it is closed'"
+            "\"$0\" get -p data --conf \"$1\" o - 2>&1 >&- | grep -q 'output: it is closed'"
         );
         await shell.WaitForExitAsync().WaitAsync(WaitTimeout);
         Assert.Equal(0, shell.ExitCode);

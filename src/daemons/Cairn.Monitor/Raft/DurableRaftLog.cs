@@ -11,7 +11,7 @@ namespace Cairn.Monitor.Raft;
 /// <summary>DotNext's write-ahead log, extended so that an entry is durable before Raft counts it.</summary>
 /// <remarks>
 /// <para>
-/// The stock log of 6.12.0 acknowledges an append when it has only requested a flush, and a leader counts its own
+/// The stock log of 6.12 acknowledges an append when it has only requested a flush, and a leader counts its own
 /// entries as soon as they are in memory. It would lose acknowledged commands if all monitors, or the only one, were
 /// killed. This log completes an append only after the flush, and reports only flushed entries to Raft. A crash while
 /// entries are being overwritten is safe because of <see cref="WalOverwriteMarker"/>.

@@ -47,7 +47,7 @@ internal static class EndpointDescriptions
             }
         );
 
-    public static Dictionary<string, OpenApiMediaType> DescribeContent(IOpenApiSchema schema) =>
+    public static Dictionary<string, IOpenApiMediaType> DescribeContent(IOpenApiSchema schema) =>
         new() { [Json] = new OpenApiMediaType { Schema = schema } };
 
     private static OpenApiRequestBody DescribeBody(OpenApiSchema schema) =>

@@ -1,7 +1,8 @@
+using System.IO.Compression;
 using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
-using ZstdSharp;
+using Cairn.Common;
 
 namespace Cairn.Backups.Format;
 
@@ -24,6 +25,9 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// <summary>The level of Proxmox Backup Server. Compression limits the rate of a backup, and level 3 is far slower.</summary>
     private const int CompressionLevel = 1;
 
+    /// <summary>This value lets Zstandard choose the size of its window from the level.</summary>
+    private const int AutomaticWindow = 0;
+
     private const int KeyCheckBytes = 16;
     private const int MinKeyBytes = 32;
     private const int MaxKeyBytes = 1024;
@@ -43,7 +47,11 @@ internal sealed class BackupObjectCodec(byte[]? key)
     public string KeyCheck { get; } = CreateKeyCheck(key);
 
     /// <summary>Returns the most bytes that the stored form of an object of this length can have.</summary>
-    public int GetMaxStoredBytes(int contentBytes) => _frameOffset + Compressor.GetCompressBound(contentBytes) + TagBytes;
+    public int GetMaxStoredBytes(int contentBytes)
+    {
+        int maxFrameBytes = (int)ZstandardEncoder.GetMaxCompressedLength(contentBytes);
+        return _frameOffset + maxFrameBytes + TagBytes;
+    }
 
     /// <summary>
     /// Returns the stored form of an object: a salt if it is encrypted, the compressed frame, and a tag.
@@ -59,8 +67,9 @@ internal sealed class BackupObjectCodec(byte[]? key)
     public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content, byte[] stored)
     {
         // _frameOffset is the length of the salt, which is 0 without encryption.
-        using Compressor zstd = new(CompressionLevel);
-        int frameBytes = zstd.Wrap(content, stored.AsSpan(_frameOffset));
+        Span<byte> room = stored.AsSpan(_frameOffset..^TagBytes);
+        bool fits = ZstandardEncoder.TryCompress(content, room, out int frameBytes, CompressionLevel, AutomaticWindow);
+        Invariant.Require(fits, $"{path} cannot be compressed into {room.Length} bytes");
 
         Span<byte> frame = stored.AsSpan(_frameOffset, frameBytes);
         Span<byte> tag = stored.AsSpan(_frameOffset + frameBytes, TagBytes);
@@ -110,7 +119,7 @@ internal sealed class BackupObjectCodec(byte[]? key)
 
             return TryDecompress(frame, maxBytes);
         }
-        catch (Exception e) when (e is AuthenticationTagMismatchException or ZstdException)
+        catch (AuthenticationTagMismatchException)
         {
             return null;
         }
@@ -137,20 +146,18 @@ internal sealed class BackupObjectCodec(byte[]? key)
     }
 
     /// <returns>
-    /// Null if the content is longer than the limit, or does not have the length that the frame states.
+    /// Null if the frame is damaged, or its content is longer than the limit or does not have the stated length.
     /// </returns>
     private static byte[]? TryDecompress(ReadOnlySpan<byte> frame, int maxBytes)
     {
-        ulong length = Decompressor.GetDecompressedSize(frame);
-        if (length > (ulong)maxBytes)
+        if (!ZstandardDecoder.TryGetMaxDecompressedLength(frame, out long length) || length > maxBytes)
         {
             return null;
         }
 
-        using Decompressor zstd = new();
         byte[] content = GC.AllocateUninitializedArray<byte>((int)length);
-        int written = zstd.Unwrap(frame, content.AsSpan());
-        return written == content.Length ? content : null;
+        bool isIntact = ZstandardDecoder.TryDecompress(frame, content, out int written);
+        return isIntact && written == content.Length ? content : null;
     }
 
     private static byte[] Hash(string path, ReadOnlySpan<byte> frame)

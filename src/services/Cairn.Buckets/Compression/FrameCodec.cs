@@ -1,11 +1,12 @@
-using ZstdSharp;
-using ZstdSharp.Unsafe;
+using System.Buffers;
+using System.IO.Compression;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Compression;
 
 /// <summary>Compresses and decompresses single frames in place. It is thread-safe.</summary>
 /// <remarks>
-/// The contexts of zstd take several hundred KiB. They are borrowed only for the duration of one call, so their number
+/// The contexts for compression take several hundred KiB. They are borrowed only for the duration of one call, so their number
 /// follows that of the running threads, however many transfers are waiting for their clients.
 /// </remarks>
 internal static class FrameCodec
@@ -26,7 +27,7 @@ internal static class FrameCodec
         Workspace workspace = Rent();
         try
         {
-            int length = workspace.Compressor.Wrap(sample, workspace.Scratch.AsSpan());
+            int length = workspace.CompressToScratch(sample);
             return SavesEnough(sample.Length, length);
         }
         finally
@@ -42,7 +43,7 @@ internal static class FrameCodec
         Workspace workspace = Rent();
         try
         {
-            int length = workspace.Compressor.Wrap(frame, workspace.Scratch.AsSpan());
+            int length = workspace.CompressToScratch(frame);
             if (!SavesEnough(frame.Length, length))
             {
                 return frame.Length;
@@ -67,11 +68,8 @@ internal static class FrameCodec
         {
             Span<byte> compressed = workspace.Scratch.AsSpan(0, compressedBytes);
             frame[..compressedBytes].CopyTo(compressed);
-            return workspace.Decompressor.Unwrap(compressed, frame) == frame.Length;
-        }
-        catch (ZstdException)
-        {
-            return false;
+            bool isIntact = ZstandardDecoder.TryDecompress(compressed, frame, out int plainBytes);
+            return isIntact && plainBytes == frame.Length;
         }
         finally
         {
@@ -111,18 +109,24 @@ internal static class FrameCodec
 
     private sealed class Workspace : IDisposable
     {
-        public Workspace() => Compressor.SetParameter(ZSTD_cParameter.ZSTD_c_checksumFlag, 1);
+        private static readonly ZstandardCompressionOptions Options = new() { Quality = Level, AppendChecksum = true };
 
-        public Compressor Compressor { get; } = new(Level);
+        private readonly ZstandardEncoder _encoder = new(Options);
 
-        public Decompressor Decompressor { get; } = new();
+        public byte[] Scratch { get; } = new byte[ZstandardEncoder.GetMaxCompressedLength(FrameLayout.MaxFrameBytes)];
 
-        public byte[] Scratch { get; } = new byte[Compressor.GetCompressBound(FrameLayout.MaxFrameBytes)];
-
-        public void Dispose()
+        /// <summary>Compresses some data as one frame into <see cref="Scratch"/>, and returns its length there.</summary>
+        public int CompressToScratch(ReadOnlySpan<byte> data)
         {
-            Compressor.Dispose();
-            Decompressor.Dispose();
+            _encoder.Reset();
+            OperationStatus status = _encoder.Compress(data, Scratch, out _, out int length, isFinalBlock: true);
+            Invariant.Require(
+                status == OperationStatus.Done,
+                $"compressing {data.Length} bytes has ended with {status}"
+            );
+            return length;
         }
+
+        public void Dispose() => _encoder.Dispose();
     }
 }
