@@ -383,6 +383,9 @@ internal static class S3CommandLine
         builder.Services.AddSingleton<IMemoryPoolFactory<byte>>(sockets);
         builder.WebHost.ConfigureKestrel(ConfigureHttp);
 
+        // If this category logs at any level, the server creates an activity and a logging scope for each request.
+        builder.Logging.AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None);
+
         WebApplication server = builder.Build();
         System.Net.IPNetwork[] proxies = parsed.GetValue(Proxies) ?? [];
         if (proxies.Length > 0)
