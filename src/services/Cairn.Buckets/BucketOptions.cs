@@ -60,5 +60,5 @@ public sealed record BucketOptions
     /// <summary>
     /// The number of 1 MiB buffers that all transfers share. A transfer that gets none continues with 64 KiB.
     /// </summary>
-    public int LargeBuffers { get; init; } = 48;
+    public int LargeBuffers { get; init; } = 32;
 }

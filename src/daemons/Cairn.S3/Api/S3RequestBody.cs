@@ -84,7 +84,7 @@ internal sealed class S3RequestBody(S3Call call) : IDisposable
                 }
 
                 // This enforces maxBytes, and waits for a memory reservation once the document is large.
-                await AccountForDocumentBytesAsync(length, maxBytes);
+                await MakeRoomAsync(document, length, maxBytes);
                 document.Write(buffer, 0, length);
             }
         }
@@ -97,7 +97,7 @@ internal sealed class S3RequestBody(S3Call call) : IDisposable
 
         // The caller's rights may have been revoked while the body was being received.
         await S3Authorizer.RevalidateAsync(call, document.Length);
-        return document.ToArray();
+        return document.Length == document.Capacity ? document.GetBuffer() : document.ToArray();
     }
 
     public async Task<XElement> ReadXmlAsync(string root, int maxBytes = DefaultMaxDocumentBytes)
@@ -110,7 +110,7 @@ internal sealed class S3RequestBody(S3Call call) : IDisposable
     public void Dispose() => _prefetchedReader?.Complete();
 
     /// <summary>Counts received bytes, refuses a document that is too long, and reserves memory for it.</summary>
-    private async Task AccountForDocumentBytesAsync(int length, int maxBytes)
+    private async Task MakeRoomAsync(MemoryStream document, int length, int maxBytes)
     {
         BytesReceived += length;
         Require(BytesReceived <= maxBytes, MaxMessageLengthExceeded, $"The document is longer than {maxBytes} bytes.");
@@ -118,7 +118,14 @@ internal sealed class S3RequestBody(S3Call call) : IDisposable
         // A long document needs a memory reservation. Only the first call waits for one.
         if (BytesReceived > SmallDocumentBytes && Prefetched is null)
         {
-            await call.ReserveMemoryAsync(Math.Min(call.Http.Request.ContentLength ?? maxBytes, maxBytes));
+            long? announcedBytes = call.Http.Request.ContentLength;
+            await call.ReserveMemoryAsync(Math.Min(announcedBytes ?? maxBytes, maxBytes));
+
+            // Growing in steps, and a copy of the exact length, would take three times the memory.
+            if (announcedBytes > document.Capacity && announcedBytes <= maxBytes)
+            {
+                document.Capacity = (int)announcedBytes;
+            }
         }
     }
 }

@@ -1,4 +1,6 @@
+using System.Buffers;
 using System.Globalization;
+using System.IO.Pipelines;
 using System.Text;
 using Cairn.Buckets.Index;
 using Cairn.S3.Limits;
@@ -14,6 +16,12 @@ internal sealed class S3Response(S3Call call)
     private const int WriteSliceBytes = 64 << 10;
 
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(10);
+
+    /// <summary>The options of a pipe that only collects bytes, so that writing to it never waits.</summary>
+    private static readonly PipeOptions UnboundedPipe = new(
+        pauseWriterThreshold: 0,
+        minimumSegmentSize: WriteSliceBytes
+    );
 
     public long BytesSent { get; set; }
 
@@ -37,35 +45,27 @@ internal sealed class S3Response(S3Call call)
         SetHeader("x-amz-version-id", version.GetVersionId());
     }
 
-    public Task WriteAsync(XElement document) => WriteAsync(FormatXml(document), "application/xml", Declaration);
+    public async Task WriteAsync(XElement document)
+    {
+        // A document can have megabytes, and an array that grows to that size would leave four times as much garbage.
+        Pipe segments = new(UnboundedPipe);
+        using (Stream output = segments.Writer.AsStream())
+        {
+            WriteXml(output, document);
+        }
+
+        ReadResult formatted = await segments.Reader.ReadAsync();
+        await ChargeAndWriteAsync(formatted.Buffer, "application/xml", Declaration);
+        await segments.Reader.CompleteAsync();
+    }
 
     /// <param name="prolog">What precedes the document, unless the response has been started.</param>
-    public async Task WriteAsync(byte[] document, string contentType, string prolog = "")
-    {
-        call.Meter.Charge(new Work(WorkPrices.OfText(document.Length), document.Length));
-        BytesSent = await WriteAsync(call.Http.Response, document, contentType, prolog);
-    }
+    public Task WriteAsync(byte[] document, string contentType, string prolog = "") =>
+        ChargeAndWriteAsync(new ReadOnlySequence<byte>(document), contentType, prolog);
 
-    /// <returns>The number of bytes.</returns>
-    public static async Task<long> WriteAsync(HttpResponse response, byte[] document, string contentType, string prolog)
-    {
-        if (!response.HasStarted)
-        {
-            response.ContentType = contentType;
-            response.ContentLength = prolog.Length + document.Length;
-            await response.StartAsync();
-            Encoding.ASCII.GetBytes(prolog, response.BodyWriter);
-        }
-
-        // The document is written in slices, because the server copies whatever it is given.
-        for (int offset = 0; offset < document.Length; offset += WriteSliceBytes)
-        {
-            int length = Math.Min(WriteSliceBytes, document.Length - offset);
-            await response.BodyWriter.WriteAsync(document.AsMemory(offset, length));
-        }
-
-        return prolog.Length + document.Length;
-    }
+    /// <summary>Writes a document without charging anyone for it.</summary>
+    public static Task WriteAsync(HttpResponse response, byte[] document, string contentType, string prolog) =>
+        SendAsync(response, new ReadOnlySequence<byte>(document), contentType, prolog);
 
     /// <summary>
     /// Waits for slow work. As S3 does, it sends status 200 and white space meanwhile, so that the client does not time
@@ -86,5 +86,38 @@ internal sealed class S3Response(S3Call call)
             string filler = call.Http.Response.HasStarted ? " " : Declaration;
             await call.Http.Response.WriteAsync(filler, CancellationToken.None);
         }
+    }
+
+    private static async Task SendAsync(
+        HttpResponse response,
+        ReadOnlySequence<byte> document,
+        string contentType,
+        string prolog
+    )
+    {
+        if (!response.HasStarted)
+        {
+            response.ContentType = contentType;
+            response.ContentLength = prolog.Length + document.Length;
+            await response.StartAsync();
+            Encoding.ASCII.GetBytes(prolog, response.BodyWriter);
+        }
+
+        // The document is written in slices, because the server copies whatever it is given.
+        foreach (ReadOnlyMemory<byte> segment in document)
+        {
+            for (int offset = 0; offset < segment.Length; offset += WriteSliceBytes)
+            {
+                int length = Math.Min(WriteSliceBytes, segment.Length - offset);
+                await response.BodyWriter.WriteAsync(segment.Slice(offset, length));
+            }
+        }
+    }
+
+    private async Task ChargeAndWriteAsync(ReadOnlySequence<byte> document, string contentType, string prolog)
+    {
+        call.Meter.Charge(new Work(WorkPrices.OfText(document.Length), document.Length));
+        await SendAsync(call.Http.Response, document, contentType, prolog);
+        BytesSent = prolog.Length + document.Length;
     }
 }

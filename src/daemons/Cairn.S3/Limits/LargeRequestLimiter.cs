@@ -7,8 +7,8 @@ namespace Cairn.S3.Limits;
 /// </summary>
 internal sealed class LargeRequestLimiter : IDisposable
 {
-    private const int MaxPerUser = 6;
-    private const int MaxTotal = 18;
+    private const int MaxPerUser = 4;
+    private const int MaxTotal = 12;
     private const int MaxWaiting = 4096;
 
     /// <summary>A document takes many times its size, as a buffer, as a tree and in the response.</summary>

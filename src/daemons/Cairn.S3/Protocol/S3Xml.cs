@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Unicode;
 using System.Xml;
 
 namespace Cairn.S3.Protocol;
@@ -72,23 +73,18 @@ internal static class S3Xml
     }
 
     /// <summary>Writes a document without its declaration.</summary>
-    public static byte[] FormatXml(XElement root)
-    {
-        string xmlNamespace = root.Name.LocalName is "Error" or "PostResponse" ? "" : Namespace;
-        return FormatXml(root, xmlNamespace);
-    }
+    public static byte[] FormatXml(XElement root) => FormatXml(root, GetNamespace(root));
 
     /// <inheritdoc cref="FormatXml(XElement)"/>
     public static byte[] FormatXml(XElement root, string xmlNamespace)
     {
         using MemoryStream output = new();
-        using (XmlWriter writer = XmlWriter.Create(output, WriterSettings))
-        {
-            Write(writer, root, xmlNamespace);
-        }
-
+        WriteXml(output, root, xmlNamespace);
         return output.ToArray();
     }
+
+    /// <inheritdoc cref="FormatXml(XElement)"/>
+    public static void WriteXml(Stream output, XElement root) => WriteXml(output, root, GetNamespace(root));
 
     /// <summary>Refuses unknown children, which may ask for something that would not be done.</summary>
     public static XElement Allow(this XElement element, params string[] children)
@@ -260,7 +256,16 @@ internal static class S3Xml
 
     /// <summary>Whether a text has neither NUL nor an unpaired surrogate, which UTF-8 cannot represent.</summary>
     private static bool IsValidText(string text) =>
-        !text.Contains('\0', StringComparison.Ordinal) && Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)) == text;
+        !text.Contains('\0', StringComparison.Ordinal) && Utf16.IsValid(text);
+
+    private static string GetNamespace(XElement root) =>
+        root.Name.LocalName is "Error" or "PostResponse" ? "" : Namespace;
+
+    private static void WriteXml(Stream output, XElement root, string xmlNamespace)
+    {
+        using XmlWriter writer = XmlWriter.Create(output, WriterSettings);
+        Write(writer, root, xmlNamespace);
+    }
 
     private static void Write(XmlWriter writer, XElement element, string xmlNamespace)
     {

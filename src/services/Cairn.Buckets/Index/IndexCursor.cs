@@ -44,7 +44,9 @@ internal sealed class IndexItem
 internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, string after, int batch)
 {
     private const int MinBatch = 8;
-    private const int MaxBatch = 1024;
+
+    /// <summary>An entry can contain 4 KiB of data, and a batch is in memory both as it was received and parsed.</summary>
+    private const int MaxBatch = 256;
 
     /// <summary>The number of shards that are read concurrently to skip empty ones.</summary>
     private const int LookAhead = 64;
