@@ -19,7 +19,12 @@ public sealed class FairSchedulerTests
     private readonly HashSet<string> _named = [];
     private long _nowMs;
     private double _usedSinceAdjustment;
-    private bool _isHostBusyOtherwise;
+
+    /// <summary>The share of the host's CPU time that other programs use.</summary>
+    private double _otherLoad;
+
+    /// <summary>The share of the host's CPU time that is in use when the requests cannot go any faster.</summary>
+    private double _loadAtCapacity = 1;
 
     public FairSchedulerTests() => _scheduler = new(maxRequests: 256, Cores, (party, _) => _named.Add(party.Name));
 
@@ -83,6 +88,56 @@ public sealed class FairSchedulerTests
         Assert.InRange(victim.Share, 0.5, 1);
     }
 
+    [Theory]
+    [InlineData(32, 0.4)]
+    [InlineData(200, 0.55)]
+    public void A_user_is_protected_for_minutes_from_an_attack_that_cannot_saturate_the_CPUs(
+        int connections,
+        double minShare
+    )
+    {
+        _loadAtCapacity = 0.7;
+        Client victim = AddUser("victim", connections: 4);
+        Advance(seconds: 1);
+        AddUser("mallory", connections);
+        Advance(seconds: 120);
+        Run();
+
+        Assert.InRange(victim.Share, minShare, 1);
+    }
+
+    [Theory]
+    [InlineData(0.6, 0.2)]
+    [InlineData(0, 0.8)]
+    public void A_user_that_starts_to_want_less_slows_others_down_only_briefly(double otherLoad, double loadAtCapacity)
+    {
+        _otherLoad = otherLoad;
+        _loadAtCapacity = loadAtCapacity;
+        Client alice = AddUser("alice", connections: 1);
+        Client bob = AddUser("bob", connections: 4);
+        Run();
+        alice.Speed = 0.05;
+        Run();
+
+        Assert.InRange(bob.Share, 0.75, 1);
+    }
+
+    [Fact]
+    public void An_anonymous_client_cannot_slow_users_down_by_feigning_a_drop()
+    {
+        _loadAtCapacity = 0.8;
+        Client anonymous = new(new PartyId("anonymous", IsUser: false), connections: 1);
+        _clients.Add(anonymous);
+        Client alice = AddUser("alice", connections: 4);
+        Run();
+        anonymous.Speed = 0.05;
+        alice.Work = 0;
+        Advance(Client.MeasuredSeconds);
+
+        Assert.InRange(alice.Share, 0.75, 1);
+        Assert.Equal(0, _scheduler.GetDelayed(Limit.Share));
+    }
+
     [Fact]
     public void A_limit_ends_with_the_competition()
     {
@@ -98,7 +153,7 @@ public sealed class FairSchedulerTests
     [Fact]
     public void A_stalled_request_does_not_slow_others_down_on_a_busy_host()
     {
-        _isHostBusyOtherwise = true;
+        _otherLoad = 1;
         Assert.True(TryStart(new PartyId("stalled", IsUser: true)));
 
         // At first, the request cannot be distinguished from one that competes for CPU time.
@@ -160,11 +215,11 @@ public sealed class FairSchedulerTests
             Enumerable.Range(0, 50).Count(_ => _scheduler.TryStart(_scheduler.GetParty(id, 0), change, nowMs: 0));
 
         Assert.Equal(50, CountChanges());
-        _scheduler.Adjust(isSaturated: false, nowMs: 0);
+        _scheduler.Adjust(CpuLoad.Light, nowMs: 0);
         Assert.Equal(50, CountChanges());
 
         TryStart(new PartyId("victim", IsUser: true));
-        _scheduler.Adjust(isSaturated: false, nowMs: 0);
+        _scheduler.Adjust(CpuLoad.Light, nowMs: 0);
         Assert.Equal(21, CountChanges());
     }
 
@@ -185,14 +240,24 @@ public sealed class FairSchedulerTests
         Advance(Client.MeasuredSeconds);
     }
 
+    private CpuLoad GetLoad()
+    {
+        double usedCapacity = _usedSinceAdjustment / (100 * Cores * CostPerCoreMs);
+        return (_otherLoad + (usedCapacity * _loadAtCapacity)) switch
+        {
+            > 0.85 => CpuLoad.Saturated,
+            > 0.5 => CpuLoad.Heavy,
+            _ => CpuLoad.Light,
+        };
+    }
+
     private void Advance(int seconds)
     {
         for (long endMs = _nowMs + (1000 * seconds); _nowMs < endMs; _nowMs += StepMs)
         {
             if (_nowMs % 100 == 0)
             {
-                bool isSaturated = _isHostBusyOtherwise || _usedSinceAdjustment > 0.85 * 100 * Cores * CostPerCoreMs;
-                _scheduler.Adjust(isSaturated, _nowMs);
+                _scheduler.Adjust(GetLoad(), _nowMs);
                 _usedSinceAdjustment = 0;
             }
 
@@ -227,6 +292,9 @@ public sealed class FairSchedulerTests
 
         public bool HasLeft { get; set; }
 
+        /// <summary>Below 1, the requests spend the rest of their time waiting for the client.</summary>
+        public double Speed { get; set; } = 1;
+
         public double Work { get; set; }
 
         public double Share => Work / RequestCost / MeasuredSeconds / Capacity;
@@ -259,8 +327,8 @@ public sealed class FairSchedulerTests
 
         public void Compute(FairScheduler scheduler, double slice, long nowMs)
         {
-            _progress += slice;
-            Work += slice * Running.Count;
+            _progress += slice * Speed;
+            Work += slice * Speed * Running.Count;
             while (Running.TryPeek(out double end) && end <= _progress)
             {
                 Running.Dequeue();

@@ -9,6 +9,7 @@ namespace Cairn.S3.Limits;
 /// </summary>
 internal sealed class CpuMonitor(TimeProvider time)
 {
+    private const double HeavyShare = 0.5;
     private const double SaturatedShare = 0.85;
     private const double SaturatedPauseShare = 0.15;
 
@@ -20,21 +21,28 @@ internal sealed class CpuMonitor(TimeProvider time)
 
     private Sample _previous = TakeSample(time);
 
-    /// <summary>Returns whether the CPUs have been saturated since the previous call.</summary>
-    public bool MeasureSaturation()
+    /// <summary>Returns the load since the previous call.</summary>
+    public CpuLoad Measure()
     {
         Sample previous = _previous;
         Sample current = TakeSample(time);
         _previous = current;
 
         TimeSpan elapsed = time.GetElapsedTime(previous.Timestamp, current.Timestamp);
-        TimeSpan available = elapsed * Environment.ProcessorCount;
-        bool isProcessSaturated = current.ProcessTime - previous.ProcessTime > available * SaturatedShare;
+        double processShare = (current.ProcessTime - previous.ProcessTime) / (elapsed * Environment.ProcessorCount);
         bool isOftenPaused = current.PauseTime - previous.PauseTime > elapsed * SaturatedPauseShare;
 
         long hostTicks = current.HostTicks - previous.HostTicks;
         long busyTicks = hostTicks - (current.HostIdleTicks - previous.HostIdleTicks);
-        return isProcessSaturated || isOftenPaused || busyTicks > hostTicks * SaturatedShare;
+        double hostShare = (double)busyTicks / Math.Max(hostTicks, 1);
+
+        double share = Math.Max(processShare, hostShare);
+        if (isOftenPaused || share > SaturatedShare)
+        {
+            return CpuLoad.Saturated;
+        }
+
+        return share > HeavyShare ? CpuLoad.Heavy : CpuLoad.Light;
     }
 
     private static Sample TakeSample(TimeProvider time)

@@ -7,9 +7,9 @@ namespace Cairn.S3.Limits;
 /// </summary>
 /// <remarks>
 /// The capacity of a gateway is unknown, so shares are found by feedback. Each party may spend the <i>level</i> times its
-/// weight per second, and normally the level is unlimited. It falls while the CPUs are saturated and a busy party gets less
-/// than the level, and rises otherwise. That approaches weighted max-min fairness, and leaves no capacity unused that
-/// someone wants.
+/// weight per second, and normally the level is unlimited. It falls while the others hinder a busy party that gets less
+/// than the level, and rises otherwise. That approaches weighted max-min fairness. A party is hindered if the CPUs are
+/// saturated, or if they are at least half busy and its rate has dropped.
 /// </remarks>
 /// <param name="maxRequests">The number of places for requests in progress.</param>
 /// <param name="cores">The number of CPU cores.</param>
@@ -27,6 +27,21 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
 
     /// <summary>An ordinary party must soon get back what a decrease has taken from it.</summary>
     private const double FastIncrease = 1.25;
+
+    /// <summary>An ordinary party gets it back even faster while most of the CPU time is unused.</summary>
+    private const double LightLoadIncrease = 2;
+
+    /// <summary>A party's rate has dropped if it is below this part of its peak.</summary>
+    private const double DroppedRate = 0.8;
+
+    /// <summary>
+    /// A drop counts only if the party's peak is at least this part of all peaks. A download to a slow client, which
+    /// starts with a burst, would otherwise bring everyone down to its rate.
+    /// </summary>
+    private const double MinPeakOfTotal = 1.0 / 16;
+
+    /// <summary>A drop counts only while all parties together get at least this part of their peaks.</summary>
+    private const double MinTotalAfterDrop = 0.25;
 
     /// <summary>A tenth of each core, so that other programs that saturate the host cannot stop the gateway.</summary>
     private const double MinLevelPerCore = 100_000;
@@ -162,8 +177,8 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
     }
 
     /// <summary>Recalculates the shares. It must be called about ten times per second.</summary>
-    /// <param name="isSaturated">Whether the CPUs have had almost no idle time since the previous call.</param>
-    public void Adjust(bool isSaturated, long nowMs)
+    /// <param name="load">The load since the previous call.</param>
+    public void Adjust(CpuLoad load, long nowMs)
     {
         double seconds = Math.Max(nowMs - _adjustedMs, 1) / 1000.0;
         _adjustedMs = nowMs;
@@ -173,7 +188,7 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
         foreach (Party party in _parties.Values)
         {
             party.Refill(nowMs);
-            party.EndInterval(seconds);
+            party.EndInterval(seconds, load);
             party.Weight = GetWeight(party);
             ReportLongQueue(party, nowMs);
             if (CanForget(party, nowMs))
@@ -182,7 +197,7 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
             }
         }
 
-        _level = GetNextLevel(isSaturated, nowMs);
+        UpdateLevel(load, nowMs);
         int busyCount = _parties.Values.Count(party => IsBusy(party, nowMs));
         foreach (Party party in _parties.Values)
         {
@@ -201,6 +216,8 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
     /// <summary>Whether an ordinary party wants more, and only the load of the others keeps it from getting that.</summary>
     private static bool IsCompeting(Party party, long nowMs) =>
         IsBusy(party, nowMs) && party.Demand <= OrdinaryDemand && party.Waiting == 0 && !party.Share.IsOverdrawn;
+
+    private static bool HasRateDropped(Party party) => party.CostRate < DroppedRate * party.PeakCostRate;
 
     /// <summary>Returns the level at which a party's share would equal its recent use.</summary>
     private static double GetUsedLevel(Party party) => party.CostRate / party.Weight;
@@ -249,37 +266,64 @@ internal sealed class FairScheduler(int maxRequests, int cores, Action<PartyId, 
         return Math.Clamp(ratio * ratio, LowWeight, 1);
     }
 
-    private double GetNextLevel(bool isSaturated, long nowMs)
+    private void UpdateLevel(CpuLoad load, long nowMs)
     {
-        double highest = 0;
-        double lowestCompeting = double.PositiveInfinity;
-        bool isAnyoneLimited = false;
-        bool isOrdinaryLimited = false;
-        bool isFlooded = false;
-        foreach (Party party in _parties.Values)
+        double highest = _parties.Values.Select(GetUsedLevel).DefaultIfEmpty().Max();
+        double effective = Math.Min(_level, highest);
+        Party? weakest = FindWeakestHindered(load, nowMs);
+        if (weakest is null || GetUsedLevel(weakest) >= effective)
         {
-            highest = Math.Max(highest, GetUsedLevel(party));
-            isAnyoneLimited |= party.Share.IsOverdrawn;
-            isOrdinaryLimited |= party.Share.IsOverdrawn && party.Id.IsUser && party.Demand <= OrdinaryDemand;
-            isFlooded |= party.InProgress > OrdinaryDemand;
-            if (IsCompeting(party, nowMs))
-            {
-                lowestCompeting = Math.Min(lowestCompeting, GetUsedLevel(party));
-            }
+            _level = GetRaisedLevel(load, highest);
+            return;
         }
 
         // The level never falls below what the weakest competitor gets, because that would only leave CPU time unused.
-        double effective = Math.Min(_level, highest);
-        if (isSaturated && lowestCompeting < effective)
+        double floor = Math.Max(GetUsedLevel(weakest), MinLevelPerCore * cores);
+        bool isFlooded = _parties.Values.Any(static party => party.InProgress > OrdinaryDemand);
+        double decrease = isFlooded || HasRateDropped(weakest) ? FastDecrease : Decrease;
+        _level = Math.Max(decrease * effective, floor);
+        if (_level <= floor)
         {
-            double floor = Math.Max(lowestCompeting, MinLevelPerCore * cores);
-            double decrease = isFlooded ? FastDecrease : Decrease;
-            return Math.Max(decrease * effective, floor);
+            // The others have given up all that they must. What the party gets from now on shows how much it wants.
+            weakest.ForgetPeak();
+        }
+    }
+
+    /// <summary>Returns the competing party that gets the least among those that the others hinder, or null.</summary>
+    private Party? FindWeakestHindered(CpuLoad load, long nowMs)
+    {
+        IEnumerable<Party> competing = _parties.Values.Where(party => IsCompeting(party, nowMs));
+        if (load == CpuLoad.Saturated)
+        {
+            return competing.MinBy(GetUsedLevel);
         }
 
-        bool isUnnecessary = !isSaturated && !isAnyoneLimited && _level > 4 * highest;
-        double increase = isOrdinaryLimited ? FastIncrease : Increase;
-        return isUnnecessary ? TokenBucket.Unlimited : increase * _level;
+        // A rate can also drop because of the client, so there are limits to what the others must give up for it.
+        double totalPeak = _parties.Values.Sum(static party => party.PeakCostRate);
+        double total = _parties.Values.Sum(static party => party.CostRate);
+        if (load == CpuLoad.Light || total < MinTotalAfterDrop * totalPeak)
+        {
+            return null;
+        }
+
+        // Anyone could feign a drop anonymously, so only those of users count.
+        IEnumerable<Party> dropped = competing.Where(static party => party.Id.IsUser && HasRateDropped(party));
+        double minPeak = MinPeakOfTotal * totalPeak;
+        return dropped.Where(party => party.PeakCostRate >= minPeak).MinBy(GetUsedLevel);
+    }
+
+    /// <param name="highest">The highest level that a party uses.</param>
+    private double GetRaisedLevel(CpuLoad load, double highest)
+    {
+        Party[] limited = [.. _parties.Values.Where(static party => party.IsLimitedByShare)];
+        if (limited.Any(static party => party.Id.IsUser && party.Demand <= OrdinaryDemand))
+        {
+            double increase = load == CpuLoad.Light ? LightLoadIncrease : FastIncrease;
+            return increase * _level;
+        }
+
+        bool isUnnecessary = load != CpuLoad.Saturated && limited.Length == 0 && _level > 4 * highest;
+        return isUnnecessary ? TokenBucket.Unlimited : Increase * _level;
     }
 
     private void ReportLongQueue(Party party, long nowMs)

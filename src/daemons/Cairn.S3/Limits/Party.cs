@@ -32,6 +32,11 @@ internal sealed class Party(PartyId id, long createdMs)
     /// <summary>The influence of the latest interval on <see cref="CostRate"/>.</summary>
     private const double Smoothing = 0.3;
 
+    private const double PeakHalfLifeSeconds = 20;
+
+    /// <summary>A party that takes less although the CPUs are mostly idle no longer wants its peak.</summary>
+    private const double LightLoadPeakHalfLifeSeconds = 0.25;
+
     private readonly TokenBucket _bytes = new(burstSeconds: 1);
     private long _refilledMs = createdMs;
     private long _costInInterval;
@@ -59,6 +64,9 @@ internal sealed class Party(PartyId id, long createdMs)
     /// <summary>The recent cost per second.</summary>
     public double CostRate { get; private set; }
 
+    /// <summary>The highest recent <see cref="CostRate"/>, which shows what the party takes when nobody is in its way.</summary>
+    public double PeakCostRate { get; private set; }
+
     public long LastChargedMs { get; private set; } = createdMs;
 
     public long LastStartedMs { get; set; } = createdMs;
@@ -70,6 +78,9 @@ internal sealed class Party(PartyId id, long createdMs)
     public Buckets.Data.BufferBudget? Buffers { get; set; }
 
     public int Waiting => Arrivals.Count + Steps.Count;
+
+    /// <summary>Whether its share holds it back. Work can still be waiting just after a debt has been paid off.</summary>
+    public bool IsLimitedByShare => Share.IsOverdrawn || (Waiting > 0 && LastLimit == Limit.Share);
 
     /// <summary>The number of requests that it wants served at once.</summary>
     public int Demand => InProgress + Arrivals.Count;
@@ -122,9 +133,20 @@ internal sealed class Party(PartyId id, long createdMs)
     }
 
     /// <summary>Adds the interval that has just ended to <see cref="CostRate"/>.</summary>
-    public void EndInterval(double seconds)
+    public void EndInterval(double seconds, CpuLoad load)
     {
         CostRate += Smoothing * ((_costInInterval / seconds) - CostRate);
         _costInInterval = 0;
+
+        // The rate of a party that is held back says nothing about how much it wants.
+        if (!IsLimitedByShare)
+        {
+            double halfLifeSeconds = load == CpuLoad.Light ? LightLoadPeakHalfLifeSeconds : PeakHalfLifeSeconds;
+            PeakCostRate *= Math.Pow(0.5, seconds / halfLifeSeconds);
+        }
+
+        PeakCostRate = Math.Max(PeakCostRate, CostRate);
     }
+
+    public void ForgetPeak() => PeakCostRate = CostRate;
 }

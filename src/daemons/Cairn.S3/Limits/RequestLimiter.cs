@@ -19,7 +19,7 @@ internal sealed class RequestLimiter : IDisposable
     private const long DispatchIntervalMs = 10;
 
     /// <summary>The socket buffers for the connections on which no request is being served.</summary>
-    private const long IdleSocketBytes = 24 << 20;
+    private const long IdleSocketBytes = 16 << 20;
 
     /// <summary>The socket buffers that one request in progress can fill.</summary>
     private const long SocketBytesPerRequest = 192 << 10;
@@ -253,11 +253,11 @@ internal sealed class RequestLimiter : IDisposable
     private void Adjust()
     {
         // Measuring takes system calls, and cannot matter to a single party. An outdated count only skips one interval.
-        bool isSaturated = _scheduler.PartyCount > 1 && _cpu.MeasureSaturation();
+        CpuLoad load = _scheduler.PartyCount > 1 ? _cpu.Measure() : CpuLoad.Light;
         lock (_gate)
         {
             _adjustedMs = Time.GetMonotonicMs();
-            _scheduler.Adjust(isSaturated, _adjustedMs);
+            _scheduler.Adjust(load, _adjustedMs);
         }
     }
 
