@@ -27,7 +27,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     private readonly PgOutages _outages = new(client, pool);
     private UserUsageCache? _userUsage;
 
-    public S3Catalog Catalog { get; } = new(client, pool, options);
+    public S3Catalog Catalog { get; private set; } = new(client, pool, options);
 
     public UserDirectory Users => new(this);
 
@@ -75,6 +75,19 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         }
 
         throw new CairnException(CairnStatus.NotFound, "S3 has not been set up; run 'cairn s3 setup'");
+    }
+
+    /// <summary>
+    /// Returns a copy for one request, whose changes to the catalog commit only while a credential is valid. It shares all
+    /// caches with the original.
+    /// </summary>
+    /// <param name="requester">Null for an anonymous request.</param>
+    public BucketStore OnBehalfOf(ICredential? requester)
+    {
+        BucketStore store = (BucketStore)MemberwiseClone();
+        store._userUsage = UserUsage;
+        store.Catalog = Catalog.OnBehalfOf(requester);
+        return store;
     }
 
     /// <summary>Opens a bucket for one request.</summary>

@@ -233,6 +233,27 @@ public sealed class IdentityTests(GatewayFixture s3) : GatewayTestBase(s3)
         await Assert.ThrowsAsync<S3Exception>(() => identities.Roles.ImportAsync(description, default));
     }
 
+    [Fact]
+    public async Task A_change_does_not_commit_if_its_key_is_removed_after_the_last_check()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        BucketStore store = bucket.Store;
+        NewAccessKey newKey = new(Name, NewAccessKey.GenerateSecret(), Seal);
+        AccessKeyRecord key = await store.Users.AddKeyAsync("alice", newKey, default);
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        UserRecord? alice = await view.FindUserAsync("alice", default);
+        AccessKeyCredential credential = new(Name, key, await Callers.ForKeyAsync(view, alice!, key, default));
+        InterruptedCredential stolen = new(credential, () => store.Users.RemoveKeyAsync("alice", Name, default));
+
+        S3Catalog catalog = store.OnBehalfOf(stolen).Catalog;
+        Task change = catalog.UpdateBucketAsync(bucket.Record, static record => record.IsCompressed = true, default);
+
+        S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => change);
+        Assert.Equal(S3Error.AccessDenied, refusal.Error);
+        Assert.Equal(bucket.Record, (await OpenBucketAsync(cluster, new())).Record);
+    }
+
     private static Task<PutObjectResponse> WriteAsync(AmazonS3Client client, string bucket) =>
         client.PutObjectAsync(
             new()
@@ -270,5 +291,19 @@ public sealed class IdentityTests(GatewayFixture s3) : GatewayTestBase(s3)
     {
         JsonNode key = JsonNode.Parse(await RunAsync($"{command} --format json"))!;
         return new BasicAWSCredentials((string)key["access_key"]!, (string)key["secret_key"]!);
+    }
+
+    /// <summary>A credential that runs an action after each check that it has passed.</summary>
+    private sealed class InterruptedCredential(ICredential inner, Func<Task> afterCheck) : ICredential
+    {
+        public Caller Caller => inner.Caller;
+
+        public CredentialSources Sources => inner.Sources;
+
+        public async ValueTask RequireValidAsync(S3CatalogView view, CancellationToken token)
+        {
+            await inner.RequireValidAsync(view, token);
+            await afterCheck();
+        }
     }
 }

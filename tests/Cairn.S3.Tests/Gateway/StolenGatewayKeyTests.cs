@@ -160,6 +160,10 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
             await _store.Pool.SetOmapAsync("catalog", [new(name, garbage)]);
         }
 
+        // No transaction could write this record back.
+        UserRecord oversized = new() { Name = "carol", DisplayName = new string('c', 210 << 10) };
+        await _store.Pool.SetOmapAsync("catalog", [new("user/carol", oversized.ToByteArray())]);
+
         await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
 
         await _cluster.CairnAsync("s3", "setup", "--data-pool", "s3");

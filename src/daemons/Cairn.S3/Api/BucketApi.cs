@@ -55,7 +55,7 @@ internal static class BucketApi
 
         try
         {
-            await call.Gateway.Store.CreateAsync(bucket, call.Token);
+            await call.CallerStore.CreateAsync(bucket, call.Token);
         }
         catch (S3Exception e) when (e.Error == BucketAlreadyOwnedByYou)
         {
@@ -430,7 +430,7 @@ internal static class BucketApi
     /// <summary>Changes the bucket if the result is valid as a whole.</summary>
     public static Task UpdateAsync(S3Call call, Action<BucketRecord> change)
     {
-        return call.Gateway.Store.Catalog.UpdateBucketAsync(call.Config.Record, ChangeAndValidate, call.Token);
+        return call.CallerStore.Catalog.UpdateBucketAsync(call.Config.Record, ChangeAndValidate, call.Token);
 
         void ChangeAndValidate(BucketRecord bucket)
         {

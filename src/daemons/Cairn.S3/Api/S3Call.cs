@@ -64,6 +64,9 @@ internal sealed class S3Call : IDisposable
     /// </summary>
     public RetentionLimit MaxRetention { get; private set; }
 
+    /// <summary>The store through which an authenticated request must change the catalog.</summary>
+    public BucketStore CallerStore => Gateway.Store.OnBehalfOf(Authenticator.Credential);
+
     public string Key => Request.Key;
 
     public string? VersionId => S3Request.CheckVersionId(Request.GetQuery("versionId"));

@@ -26,7 +26,7 @@ internal sealed class IamCall(S3Call call, QueryRequest query, IamResource resou
 
     public CancellationToken Token => call.Token;
 
-    public BucketStore Store => call.Gateway.Store;
+    public BucketStore Store { get; } = call.CallerStore;
 
     public IdentityStore Identities => Store.Identities;
 

@@ -5,6 +5,8 @@ namespace Cairn.Buckets.Catalog;
 /// <summary>The access key that a request was signed with, as it was stored at that time.</summary>
 public sealed record AccessKeyCredential(string Id, AccessKeyRecord Record, Caller Caller) : ICredential
 {
+    public CredentialSources Sources => new(AccessKey: Id);
+
     /// <summary>As in AWS, a request that began before its key expired may finish.</summary>
     public async ValueTask RequireValidAsync(S3CatalogView view, CancellationToken token)
     {

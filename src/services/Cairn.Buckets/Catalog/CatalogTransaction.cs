@@ -10,7 +10,7 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
     /// <summary>
     /// The largest record. It stays below the limit on the omap entries in one operation, which is 224 KiB.
     /// </summary>
-    private const int MaxRecordBytes = 200 << 10;
+    public const int MaxRecordBytes = 200 << 10;
 
     /// <summary>No entry has a longer name, but a principal in a policy can.</summary>
     private const int MaxNameLength = 512;

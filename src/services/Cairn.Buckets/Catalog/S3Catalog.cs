@@ -23,6 +23,7 @@ public sealed class S3Catalog
     internal const string RemovedRoles = "removed-role/";
     internal const string Policies = "policy/";
     internal const string Providers = "oidc-provider/";
+    internal const string RemovedProviders = "removed-provider/";
     internal const string Links = "link/";
     internal const string Linked = "linked/";
     internal const string Counts = "count/";
@@ -45,6 +46,9 @@ public sealed class S3Catalog
     private readonly CatalogWriter _writer;
     private readonly CatalogReader _reader;
     private readonly CatalogViews _views;
+
+    /// <summary>The credential without which no transaction may commit, or null.</summary>
+    private ICredential? _requester;
 
     internal S3Catalog(CairnClient client, PoolContext pool, BucketOptions options)
     {
@@ -165,7 +169,8 @@ public sealed class S3Catalog
             }
 
             IMessage? record = TryParseEntry(name, raw);
-            if (record is null || !IsConsistent(name, record, bucketIds))
+            bool isOversized = raw.Length > CatalogTransaction.MaxRecordBytes;
+            if (record is null || isOversized || !IsConsistent(name, record, bucketIds))
             {
                 await _pool.RemoveOmapKeysAsync(ObjectName, [name], token);
                 count++;
@@ -415,6 +420,14 @@ public sealed class S3Catalog
     /// <summary>An ID is part of object names. With other characters, it could name the objects of another bucket.</summary>
     private static bool IsValidBucketId(string id) => id.Length > 0 && id.All(char.IsAsciiLetterOrDigit);
 
+    /// <inheritdoc cref="BucketStore.OnBehalfOf"/>
+    internal S3Catalog OnBehalfOf(ICredential? requester)
+    {
+        S3Catalog catalog = (S3Catalog)MemberwiseClone();
+        catalog._requester = requester;
+        return catalog;
+    }
+
     internal async IAsyncEnumerable<T> ListAsync<T>(
         string prefix,
         string after,
@@ -439,6 +452,7 @@ public sealed class S3Catalog
                 return result;
             }
 
+            await RequireRequesterAsync(transaction, token);
             await BucketConfigQuota.ApplyAsync(transaction, _pool, token);
             bool isCommitted = await _writer.TryCommitAsync(transaction, token);
             if (isCommitted)
@@ -446,6 +460,20 @@ public sealed class S3Catalog
                 return result;
             }
         }
+    }
+
+    /// <summary>A transaction can wait and be repeated for many seconds, and must not outlast a revocation.</summary>
+    private async Task RequireRequesterAsync(CatalogTransaction transaction, CancellationToken token)
+    {
+        if (_requester is null)
+        {
+            return;
+        }
+
+        // The view shows a revocation from before the records were read, and a later one makes the commit fail.
+        await _requester.Sources.ReadAsync(transaction);
+        S3CatalogView view = await GetViewAsync();
+        await _requester.RequireValidAsync(view, token);
     }
 
     /// <summary>Makes mirrors and caches start over, because the log does not show what has been written.</summary>
