@@ -64,6 +64,8 @@ public sealed class BucketRecoveryTests
             "incremental",
             "read 100 B"
         );
+
+        await AssertThatRemovalsAreNotUndoneAsync(fresh, restored.Store, recover);
     }
 
     [Fact]
@@ -147,6 +149,13 @@ public sealed class BucketRecoveryTests
 
         CliResult withoutKey = await cluster.TryCairnAsync("backup", "restore", "local", id, "--bucket", "unreadable");
         Assert.Contains("CANNOT BE READ", withoutKey.Error);
+
+        // The backup may have a policy that a thief set before the lockout.
+        await cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
+        await cluster.CairnAsync("backup", "restore", "local", id, "--bucket", "unreviewed");
+        await using CairnClient reviewer = await cluster.ConnectAsync();
+        TestBucket unreviewed = await TestBucket.OpenAsync(reviewer, "unreviewed");
+        Assert.True(unreviewed.Store.Catalog.IsSuspended(unreviewed.Bucket.Record));
     }
 
     private static async Task CreateIdentitiesAsync(InProcessCluster cluster)
@@ -156,6 +165,7 @@ public sealed class BucketRecoveryTests
             """policy create deny --document {"Statement":{"Effect":"Deny","Action":"s3:PutObject","Resource":"*"}}""",
             "group create staff --attach deny",
             "group add-user staff alice",
+            "user create bob",
             "key create alice --bucket photos --read-only --expires 30d",
             "provider add https://id.example.com --audience cairn",
             "role create ci --trust-provider id.example.com --subject job --attach deny",
@@ -164,6 +174,31 @@ public sealed class BucketRecoveryTests
         {
             await cluster.CairnAsync(["s3", .. command.Split(' ')]);
         }
+    }
+
+    /// <summary>Removes every credential that a recovery has restored, and then repeats the recovery.</summary>
+    private static async Task AssertThatRemovalsAreNotUndoneAsync(
+        InProcessCluster cluster,
+        BucketStore store,
+        string[] recover
+    )
+    {
+        await cluster.CairnAsync("s3", "role", "rm", "ci");
+        await cluster.CairnAsync("s3", "provider", "rm", "id.example.com");
+        await store.Users.RemoveAsync("bob", default);
+        foreach ((string id, AccessKeyRecord key) in await store.Catalog.ListKeysAsync(default).ToListAsync())
+        {
+            await cluster.CairnAsync("s3", "key", "rm", key.User, id);
+        }
+
+        // The second run finds the user that the first has restored.
+        await cluster.CairnAsync(recover);
+        await cluster.CairnAsync(recover);
+
+        Assert.Contains("bob", await cluster.CairnAsync("s3", "user", "ls"));
+        Assert.Empty(await store.Catalog.ListKeysAsync(default).ToListAsync());
+        Assert.Empty(await store.Identities.Providers.ListAsync(after: "", default).ToListAsync());
+        Assert.Empty(await store.Identities.Roles.ListAsync(after: "", default).ToListAsync());
     }
 
     /// <summary>Returns the ID in the output of 'cairn backup create'.</summary>

@@ -85,7 +85,8 @@ public sealed class RecoveryPlannerTests : IDisposable
     [Theory]
     [InlineData(true, 1, true)]
     [InlineData(true, 2, false)]
-    [InlineData(false, 2, true)]
+    [InlineData(false, 0, true)]
+    [InlineData(false, 2, false)]
     public async Task A_recovery_does_not_bring_back_the_credentials_that_a_lockout_has_revoked(
         bool isSameCluster,
         ulong lockoutId,
@@ -93,6 +94,35 @@ public sealed class RecoveryPlannerTests : IDisposable
     )
     {
         await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(DescribeCredentials(lockoutId: 1), day: 2);
+
+        Guid destination = isSameCluster ? LostCluster : Guid.NewGuid();
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), destination, lockoutId);
+
+        Assert.Equal(restoresCredentials ? 3 : 0, CountCredentials(steps));
+    }
+
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(2, false)]
+    public async Task A_recovery_of_an_earlier_time_respects_a_later_lockout_in_the_lost_cluster(
+        ulong laterLockoutId,
+        bool restoresCredentials
+    )
+    {
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(DescribeCredentials(lockoutId: 1), day: 2);
+        await DescribeAsync(new ClusterDescription { S3 = new() { LockoutId = laterLockoutId } }, day: 4);
+
+        RecoveryOptions options = new() { At = GetTime(day: 3) };
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(options, Guid.NewGuid(), lockoutId: 0);
+
+        Assert.Equal(restoresCredentials ? 3 : 0, CountCredentials(steps));
+    }
+
+    /// <summary>Describes one access key, one identity provider and one role.</summary>
+    private static ClusterDescription DescribeCredentials(ulong lockoutId)
+    {
         UserDescription user = new()
         {
             Settings = new() { Name = "thief" },
@@ -100,21 +130,21 @@ public sealed class RecoveryPlannerTests : IDisposable
         };
         S3Description s3 = new()
         {
-            LockoutId = 1,
+            LockoutId = lockoutId,
             Users = { user },
             Providers = { new ProviderRecord { Name = "id.example.com" } },
             Roles = { new RoleDescription { Settings = new() { Name = "backdoor" } } },
         };
-        await DescribeAsync(new ClusterDescription { S3 = s3 }, day: 2);
+        return new ClusterDescription { S3 = s3 };
+    }
 
-        Guid destination = isSameCluster ? LostCluster : Guid.NewGuid();
-        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), destination, lockoutId);
-
+    private static int CountCredentials(IReadOnlyList<RecoveryStep> steps)
+    {
         int keys = steps.Sum(static step => step.User?.AccessKeys.Count ?? 0);
         int others = steps.Count(static step =>
             step is { Kind: RecoveryKind.Provider or RecoveryKind.Role, State: RecoveryState.Planned }
         );
-        Assert.Equal(restoresCredentials ? (1, 2) : (0, 0), (keys, others));
+        return keys + others;
     }
 
     private static string GetName(int day) => $"{day:d8}-abcdef01";

@@ -27,6 +27,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Whether this cluster takes the place of the one that has created the backups.</summary>
     public bool ReplacesCluster { get; init; }
 
+    /// <inheritdoc cref="BucketRestore.SourceLockoutId"/>
+    public ulong SourceLockoutId { get; init; }
+
     /// <inheritdoc cref="BucketRestore.OnLost"/>
     public Action<string>? OnLost { get; init; }
 
@@ -52,6 +55,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             )
             {
                 Identities = await ListIdentitiesAsync(store, token),
+                Removed = await ListRemovedAsync(store.Identities, token),
             };
         }
     }
@@ -63,7 +67,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         await _s3.PrepareAsync(map.FindPool(dataPool)?.Name, token);
     }
 
-    /// <summary>Creates a user. One that has its name only gets the access keys, if it has none.</summary>
+    /// <summary>Creates a user. One that has its name only gets the access keys, if it awaits them.</summary>
     /// <returns>Why the user has been suspended, or null if it has not.</returns>
     public async Task<string?> RestoreUserAsync(BackupRepository source, UserDescription user, CancellationToken token)
     {
@@ -114,6 +118,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         BackupChain chain = source.GetChain(backup.Id);
         BucketRestore restore = await BucketRestore.OpenAsync(chain, backup, token);
         restore.KeepsIdentity = ReplacesCluster || await IsOwnChainAsync(chain, token);
+        restore.SourceLockoutId = SourceLockoutId;
         restore.OnLost = OnLost;
         ArchiveHeader header = restore.Header;
         return await _s3.RunWithLatestMapAsync(RunAsync, token);
@@ -129,9 +134,11 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
             await restore.RunAsync(store, name, dataPool, count, token);
 
-            if (header.Bucket.IsSuspended)
+            if (restore.NeedsReview(store))
             {
-                notes.Add("it is suspended, as it was at its backup; see 'cairn s3 review'");
+                notes.Add(
+                    "it is suspended, because its settings predate a lockout and may be a thief's; see 'cairn s3 review'"
+                );
             }
 
             return [.. notes.Select(PrintableText.Sanitize)];
@@ -156,6 +163,19 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             .Select(static p => (RecoveryKind.Provider, p.Name));
         var roles = identities.Roles.ListAsync(after: "", token).Select(static r => (RecoveryKind.Role, r.Name));
         return await policies.Concat(groups).Concat(providers).Concat(roles).ToHashSetAsync(comparer: null, token);
+    }
+
+    private static async Task<HashSet<(RecoveryKind Kind, string Name)>> ListRemovedAsync(
+        IdentityStore identities,
+        CancellationToken token
+    )
+    {
+        var users = identities.ListRemovedUsersAsync(token).Select(static name => (RecoveryKind.User, name));
+        var roles = identities.ListRemovedRolesAsync(token).Select(static name => (RecoveryKind.Role, name));
+        var providers = identities
+            .ListRemovedProvidersAsync(token)
+            .Select(static name => (RecoveryKind.Provider, name));
+        return await users.Concat(roles).Concat(providers).ToHashSetAsync(comparer: null, token);
     }
 
     /// <summary>Whether this cluster has created a chain's newest backup. Otherwise another may still use the chain.</summary>

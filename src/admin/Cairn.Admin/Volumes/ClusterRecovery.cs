@@ -27,20 +27,22 @@ public sealed class ClusterRecovery : IDisposable
     private readonly BackupRepository _repository;
     private readonly RecoveryOptions _options;
     private readonly ClusterDescription? _description;
+    private readonly ulong _sourceLockoutId;
 
     private ClusterRecovery(
         MonitorConnection monitors,
         BackupLocation location,
         BackupRepository repository,
         RecoveryOptions options,
-        ClusterDescription? description
+        RecoverySource source
     )
     {
         _monitors = monitors;
         _location = location;
         _repository = repository;
         _options = options;
-        _description = description;
+        _description = source.Description?.Content;
+        _sourceLockoutId = source.LastLockoutId;
     }
 
     /// <summary>The plan. Nothing has been changed until it is run.</summary>
@@ -102,7 +104,7 @@ public sealed class ClusterRecovery : IDisposable
 
             ClusterContents contents = await ListContentsAsync(monitors, map, token);
             contents = contents with { S3 = await new BucketRestorer(monitors).ListContentsAsync(token) };
-            return new ClusterRecovery(monitors, location, repository, options, source.Description?.Content)
+            return new ClusterRecovery(monitors, location, repository, options, source)
             {
                 Steps = new RecoveryPlanner(source, contents, options)
                 {
@@ -257,7 +259,12 @@ public sealed class ClusterRecovery : IDisposable
             throw new AdminException(ErrorCode.NotFound, $"its owner '{owner}' has not been restored");
         }
 
-        BucketRestorer restorer = new(_monitors) { GrantsDataPool = true, ReplacesCluster = !_options.IsDrill };
+        BucketRestorer restorer = new(_monitors)
+        {
+            GrantsDataPool = true,
+            ReplacesCluster = !_options.IsDrill,
+            SourceLockoutId = _sourceLockoutId,
+        };
         IReadOnlyList<string> notes = await restorer.RestoreAsync(
             _repository,
             step.Backup,

@@ -47,6 +47,9 @@ internal sealed class BucketRestore
     /// </summary>
     public bool KeepsIdentity { get; set; }
 
+    /// <summary>The ID of the last lockout of the S3 gateways that the target knows of, or 0.</summary>
+    public ulong SourceLockoutId { get; set; }
+
     /// <summary>Returns the ID of the backup whose restore into a bucket is unfinished, or null.</summary>
     public static string? FindUnfinished(BucketRecord bucket) => bucket.Documents.GetValueOrDefault(MarkerDocument);
 
@@ -72,6 +75,14 @@ internal sealed class BucketRestore
         }
 
         return new BucketRestore(backup, reader, header);
+    }
+
+    /// <summary>Returns whether the bucket must stay suspended, because nobody has approved its settings since a lockout.</summary>
+    public bool NeedsReview(BucketStore store)
+    {
+        ulong lastLockoutId = store.Catalog.LockoutId != 0 ? store.Catalog.LockoutId : SourceLockoutId;
+        bool predatesLockout = lastLockoutId != 0 && lastLockoutId != Header.Bucket.LockoutId;
+        return Header.Bucket.IsSuspended || predatesLockout;
     }
 
     /// <summary>Returns the bucket that an earlier run has left, or null. It throws if any other has the name.</summary>
@@ -136,7 +147,7 @@ internal sealed class BucketRestore
             current.Documents.Remove(MarkerDocument);
 
             // The suspension has inverted the ID. If there has been a lockout since, the bucket stays suspended.
-            if (!Header.Bucket.IsSuspended && current.LockoutId == record.LockoutId)
+            if (!NeedsReview(store) && current.LockoutId == record.LockoutId)
             {
                 current.LockoutId = ~record.LockoutId;
             }

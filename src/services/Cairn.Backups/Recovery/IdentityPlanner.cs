@@ -8,18 +8,14 @@ namespace Cairn.Backups.Recovery;
 /// <param name="cluster">Null if S3 has not been set up.</param>
 internal sealed class IdentityPlanner(S3Description description, S3Contents? cluster)
 {
-    /// <summary>Returns a description without its access keys.</summary>
-    public static S3Description RemoveAccessKeys(S3Description original)
+    /// <summary>Returns the description of a user without its access keys.</summary>
+    public static UserDescription RemoveAccessKeys(UserDescription original)
     {
-        S3Description description = original.Clone();
-        foreach (UserDescription user in description.Users)
-        {
-            user.OmittedKeys.Add(CatalogTransfer.ListKeys(user).Select(static key => key.Name));
-            user.Keys.Clear();
-            user.AccessKeys.Clear();
-        }
-
-        return description;
+        UserDescription user = original.Clone();
+        user.OmittedKeys.Add(CatalogTransfer.ListKeys(original).Select(static key => key.Name));
+        user.Keys.Clear();
+        user.AccessKeys.Clear();
+        return user;
     }
 
     /// <summary>Plans all of them.</summary>
@@ -50,8 +46,13 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
         return Plan(description.Policies.Where(policy => policyNames.Contains(policy.Name)), groups);
     }
 
-    private static RecoveryStep SkipIfDistrusted(RecoveryStep step, string? distrust)
+    private RecoveryStep SkipIfDistrusted(RecoveryStep step, string? distrust)
     {
+        if (cluster?.Removed.Contains((step.Kind, step.Name)) == true)
+        {
+            distrust ??= "it has been removed from this cluster";
+        }
+
         if (distrust is null || step.State != RecoveryState.Planned)
         {
             return step;

@@ -139,4 +139,7 @@ internal sealed record S3Contents(
 {
     /// <summary>Its stored policies, groups, identity providers and roles.</summary>
     public required IReadOnlySet<(RecoveryKind Kind, string Name)> Identities { get; init; }
+
+    /// <summary>The users, identity providers and roles that have been removed from it, possibly to lock a thief out.</summary>
+    public required IReadOnlySet<(RecoveryKind Kind, string Name)> Removed { get; init; }
 }

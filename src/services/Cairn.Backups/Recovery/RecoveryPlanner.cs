@@ -386,11 +386,6 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         S3Description s3 = _description.S3 ?? new S3Description();
-        if (PredatesLockout(s3))
-        {
-            s3 = IdentityPlanner.RemoveAccessKeys(s3);
-        }
-
         bool restoresAll = options.Only.Count == 0;
         UserDescription[] users =
         [
@@ -399,7 +394,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             ),
         ];
         IdentityPlanner planner = new(s3, cluster.S3);
-        IEnumerable<RecoveryStep> identities = restoresAll ? planner.PlanAll(FindDistrust(s3)) : planner.PlanFor(users);
+        IEnumerable<RecoveryStep> identities = restoresAll ? planner.PlanAll(FindDistrust()) : planner.PlanFor(users);
         return [setup, .. identities, .. users.Select(PlanUser)];
     }
 
@@ -408,27 +403,34 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             .Select(static step => step.Backup!.Record!);
 
     /// <summary>Whether a description may have credentials that a thief has added or read, and a lockout has revoked.</summary>
-    private bool PredatesLockout(S3Description s3) => !source.IsOfOtherCluster && s3.LockoutId != cluster.S3LockoutId;
+    private bool PredatesLockout() =>
+        source.IsFollowedByLockout || source.PredatesLockout(source.Destination, cluster.S3LockoutId);
 
     /// <summary>Returns why a provider or a role may be an attacker's, who then needs no access key, or null.</summary>
-    private string? FindDistrust(S3Description s3)
+    private string? FindDistrust()
     {
         if (!IsTargetEncrypted)
         {
             return "the target is not encrypted, so it could be forged";
         }
 
-        return PredatesLockout(s3) ? "it predates the last lockout, so a thief could have added it" : null;
+        return PredatesLockout() ? "it predates the last lockout, so a thief could have added it" : null;
     }
 
     private RecoveryStep PlanUser(UserDescription user)
     {
         string name = user.Settings.Name;
+        bool wasRemoved = cluster.S3?.Removed.Contains((RecoveryKind.User, name)) == true;
+        if (wasRemoved || PredatesLockout())
+        {
+            user = IdentityPlanner.RemoveAccessKeys(user);
+        }
+
         UserRecord? existing = cluster.S3?.Users.GetValueOrDefault(name);
         int lackingKeys = CatalogTransfer.ListKeys(user).Count(key => existing?.AccessKeys.Contains(key.Name) == false);
 
-        // The restore of a single bucket creates its owner without keys.
-        bool getsKeys = source.IsOfOtherCluster && lackingKeys > 0 && existing?.AccessKeys.Count == 0;
+        // The restore of a single bucket creates its owner without keys. Any other user may have had them revoked.
+        bool getsKeys = source.IsOfOtherCluster && lackingKeys > 0 && existing?.AwaitsKeys == true;
         if (existing is not null && !getsKeys)
         {
             return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Exists)

@@ -11,6 +11,9 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     /// <summary>The description of each cluster that has used the chains.</summary>
     private IReadOnlyList<DatedDescription> AllDescriptions { get; init; } = [];
 
+    /// <summary>The newest description of each of those clusters, regardless of the time that is restored.</summary>
+    private IReadOnlyList<DatedDescription> NewestDescriptions { get; init; } = [];
+
     /// <summary>The ID of the cluster that is being recovered into.</summary>
     public Guid Destination { get; private init; }
 
@@ -19,6 +22,15 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
 
     /// <summary>Whether the description is that of another cluster than the destination.</summary>
     public bool IsOfOtherCluster => Description is not null && Description.Cluster != Destination;
+
+    /// <summary>Whether the target shows that the S3 gateways were locked out after the description had been written.</summary>
+    public bool IsFollowedByLockout =>
+        NewestDescriptions
+            .Where(newest => newest.Written > Description?.Written && newest.Content.S3 is not null)
+            .Any(newest => PredatesLockout(newest.Cluster, newest.Content.S3.LockoutId));
+
+    /// <summary>The ID of the last lockout of the S3 gateways in the cluster that was described last, or 0.</summary>
+    public ulong LastLockoutId => NewestDescriptions.MaxBy(static newest => newest.Written)?.Content.S3?.LockoutId ?? 0;
 
     /// <summary>Reads the list of backups and the description.</summary>
     /// <param name="destination">The ID of the cluster that is being recovered into.</param>
@@ -47,15 +59,11 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
         BackupListing points = new(selected.ToDictionary());
 
-        List<DatedDescription> descriptions = [];
-        foreach (Guid cluster in lineage)
+        List<DatedDescription> newest = await FindDescriptionsAsync(DateTimeOffset.MaxValue);
+        List<DatedDescription> descriptions = newest;
+        if (options.At is not null)
         {
-            DescriptionHistory history = repository.GetDescriptions(cluster);
-            DatedDescription? found = await history.FindAsync(options.At ?? DateTimeOffset.MaxValue, notify, token);
-            if (found is not null)
-            {
-                descriptions.Add(found);
-            }
+            descriptions = await FindDescriptionsAsync(options.At.Value);
         }
 
         // The destination's own description lacks whatever an unfinished recovery has not restored yet.
@@ -74,9 +82,38 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
+            NewestDescriptions = newest,
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
         };
+
+        async Task<List<DatedDescription>> FindDescriptionsAsync(DateTimeOffset time)
+        {
+            List<DatedDescription> all = [];
+            foreach (Guid cluster in lineage)
+            {
+                DatedDescription? found = await repository.GetDescriptions(cluster).FindAsync(time, notify, token);
+                if (found is not null)
+                {
+                    all.Add(found);
+                }
+            }
+
+            return all;
+        }
+    }
+
+    /// <summary>Returns whether a later state of a cluster shows a lockout of the S3 gateways since the description.</summary>
+    /// <param name="lockoutId">The ID of that cluster's last lockout, or 0 if it has had none.</param>
+    public bool PredatesLockout(Guid cluster, ulong lockoutId)
+    {
+        // Another cluster may have had the described credentials at any of its lockouts.
+        if (cluster != Description?.Cluster)
+        {
+            return lockoutId != 0;
+        }
+
+        return lockoutId != (Description.Content.S3?.LockoutId ?? 0);
     }
 
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>

@@ -39,6 +39,18 @@ public sealed class IdentityStore(BucketStore store)
         return removedPath == Arns.GetPath(created.Iam);
     }
 
+    /// <summary>Lists the names of the users that have been removed, and not created again.</summary>
+    public IAsyncEnumerable<string> ListRemovedUsersAsync(CancellationToken token) =>
+        ListNamesAsync(S3Catalog.RemovedUsers, token);
+
+    /// <summary>Lists the names of the roles that have been removed, and not created again.</summary>
+    public IAsyncEnumerable<string> ListRemovedRolesAsync(CancellationToken token) =>
+        ListNamesAsync(S3Catalog.RemovedRoles, token);
+
+    /// <summary>Lists the names of the identity providers that have been removed, and not added again.</summary>
+    public IAsyncEnumerable<string> ListRemovedProvidersAsync(CancellationToken token) =>
+        ListNamesAsync(S3Catalog.RemovedProviders, token);
+
     /// <summary>Lists the users whose names come after a given one.</summary>
     public IAsyncEnumerable<UserRecord> ListUsersAsync(string after, CancellationToken token) =>
         store.Catalog.ListAsync<UserRecord>(S3Catalog.Users, after, token);
@@ -149,4 +161,7 @@ public sealed class IdentityStore(BucketStore store)
         Action<IdentityPolicies> change,
         CancellationToken token
     ) => UpdateAsync(identity, holder => change(holder.Policies ??= new IdentityPolicies()), token);
+
+    private IAsyncEnumerable<string> ListNamesAsync(string prefix, CancellationToken token) =>
+        store.Catalog.ListEntriesAsync(prefix, after: "", token).Select(entry => entry.Key[prefix.Length..]);
 }

@@ -28,6 +28,7 @@ public sealed class ProviderDirectory(BucketStore store)
                 Iam = editor.Stamp(template.Iam),
             };
             transaction.Set(S3Catalog.Providers + name, provider);
+            transaction.Remove(S3Catalog.RemovedProviders + name);
             return provider;
         }
     }
@@ -53,7 +54,10 @@ public sealed class ProviderDirectory(BucketStore store)
         }
     }
 
-    /// <summary>Removes a provider, which ends the sessions that its tokens have started.</summary>
+    /// <summary>
+    /// Removes a provider, which ends the sessions that its tokens have started. The name is recorded, so that a recovery
+    /// does not add the provider again.
+    /// </summary>
     public Task<ProviderRecord> RemoveAsync(ResourceReference name, CancellationToken token)
     {
         return store.Catalog.UpdateAsync(ApplyAsync, token);
@@ -62,6 +66,7 @@ public sealed class ProviderDirectory(BucketStore store)
         {
             ProviderRecord provider = await GetAsync(transaction, name);
             transaction.Remove(S3Catalog.Providers + name.Name);
+            transaction.Set(S3Catalog.RemovedProviders + name.Name, new ReferenceRecord());
             return provider;
         }
     }

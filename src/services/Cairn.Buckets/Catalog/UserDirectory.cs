@@ -37,7 +37,7 @@ public sealed class UserDirectory(BucketStore store)
 
     /// <summary>
     /// Creates a user with its access keys. If the name is taken, that user keeps its attributes, and gets the keys only if
-    /// it has none. The user is suspended if it does not get the rights that it had, because a group or a policy differs.
+    /// it awaits them. The user is suspended if it does not get the rights that it had, because a group or a policy differs.
     /// </summary>
     /// <exception cref="S3Exception">The description is invalid, or another user has one of its keys or its address.</exception>
     public Task<UserRecord> ImportAsync(UserDescription description, SecretSealer seal, CancellationToken token)
@@ -50,7 +50,7 @@ public sealed class UserDirectory(BucketStore store)
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {
             UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + settings.Name);
-            if (existing is not null && (existing.AccessKeys.Count > 0 || keys.Length == 0))
+            if (existing is not null && (!existing.AwaitsKeys || keys.Length == 0))
             {
                 return existing;
             }
@@ -66,6 +66,10 @@ public sealed class UserDirectory(BucketStore store)
             bool hasSameRights = await RightsDigest.MatchesAsync(store.Catalog, user, description.Rights, token);
             user.IsSuspended |= settings.IsSuspended || !hasSameRights;
             user.AccessKeys.Clear();
+
+            // The keys of a user who was removed here have been revoked. Adding a key clears this flag.
+            bool wasRemoved = await transaction.ExistsAsync(S3Catalog.RemovedUsers + user.Name);
+            user.AwaitsKeys = !wasRemoved;
             foreach (KeyDescription key in keys)
             {
                 await AddKeyAsync(transaction, user, ToNewKey(key, seal));
@@ -297,6 +301,7 @@ public sealed class UserDirectory(BucketStore store)
         RequireNew(existing, $"The access key '{key.Id}' already exists.");
 
         user.AccessKeys.Add(key.Id);
+        user.AwaitsKeys = false;
         record.Id = store.Options.NewId();
         record.LockoutId = store.Catalog.LockoutId;
         record.CreatedMs = key.CreatedMs == 0 ? store.NowMs : key.CreatedMs;

@@ -18,6 +18,7 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
             Settings = settings,
             DataPool = client.Map.Pools.GetValueOrDefault(bucket.DataPool)?.Name ?? "",
             IsSuspended = store.Catalog.IsSuspended(bucket),
+            LockoutId = store.Catalog.LockoutId,
         };
     }
 
@@ -82,7 +83,12 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
         S3CatalogView view = await store.Catalog.GetViewAsync();
         UserDescription description = new()
         {
-            Settings = new UserRecord(user) { Id = "", Buckets = 0 },
+            Settings = new UserRecord(user)
+            {
+                Id = "",
+                Buckets = 0,
+                AwaitsKeys = false,
+            },
             Rights = await RightsDigest.ComputeAsync(view, user, token),
         };
         description.Settings.AccessKeys.Clear();
