@@ -120,6 +120,18 @@ public sealed class RecoveryPlannerTests : IDisposable
         Assert.Equal(restoresCredentials ? 3 : 0, CountCredentials(steps));
     }
 
+    [Fact]
+    public void A_lockout_is_not_forgotten_when_a_successor_without_any_is_described()
+    {
+        LockoutState lockedOut = new(LostCluster, LockoutId: 7, GetTime(day: 2));
+        LockoutState successor = new(Guid.NewGuid(), LockoutId: 0, GetTime(day: 4));
+        LockoutHistory history = new([lockedOut, successor]);
+
+        Assert.True(history.HasLockoutSince(new LockoutState(LostCluster, LockoutId: 0, GetTime(day: 1))));
+        Assert.False(history.HasLockoutSince(lockedOut with { Time = GetTime(day: 3) }));
+        Assert.False(history.HasLockoutSince(successor with { Time = GetTime(day: 5) }));
+    }
+
     /// <summary>Describes one access key, one identity provider and one role.</summary>
     private static ClusterDescription DescribeCredentials(ulong lockoutId)
     {

@@ -250,7 +250,7 @@ public sealed class Bucket
     {
         // The open uploads of a removed bucket no longer count toward the quota. So aborting them cannot be left to
         // maintenance, and the removal cannot be canceled.
-        await Store.RemoveAsync(Record, CancellationToken.None);
+        await Store.OnBehalfOf(Credential).RemoveAsync(Record, CancellationToken.None);
 
         bool hasSizeQuota = Quotas.GetSizeLimit().Account is not null;
         if (hasSizeQuota)

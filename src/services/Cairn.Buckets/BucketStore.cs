@@ -145,7 +145,9 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
             await GetMap(bucket).TryAsync(ShardMap.RootId, new ObjectOperation().Remove(), token);
 
             // A client could otherwise fill the catalog with refused creations, whose orphans remain for a day.
-            await Catalog.UpdateAsync(transaction => RemoveOrphanAsync(transaction, bucket.Id), token);
+            // The cause of the refusal can be that its credential is no longer valid.
+            S3Catalog unconditional = Catalog.OnBehalfOf(requester: null);
+            await unconditional.UpdateAsync(transaction => RemoveOrphanAsync(transaction, bucket.Id), token);
             throw;
         }
     }

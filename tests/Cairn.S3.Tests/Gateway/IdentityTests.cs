@@ -250,8 +250,25 @@ public sealed class IdentityTests(GatewayFixture s3) : GatewayTestBase(s3)
         Task change = catalog.UpdateBucketAsync(bucket.Record, static record => record.IsCompressed = true, default);
 
         S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => change);
-        Assert.Equal(S3Error.AccessDenied, refusal.Error);
+        Assert.Equal(S3Error.ServiceUnavailable, refusal.Error);
         Assert.Equal(bucket.Record, (await OpenBucketAsync(cluster, new())).Record);
+    }
+
+    [Fact]
+    public async Task The_owner_that_a_drill_has_created_can_be_removed_without_revoking_its_keys()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        UserDescription owner = new() { Settings = new() { Name = Name } };
+
+        await store.Users.ImportAsync(owner, Seal, default);
+        await store.Users.RemoveAsync(Name, default);
+        Assert.DoesNotContain(Name, await store.Identities.ListRemovedUsersAsync(default).ToListAsync());
+
+        await store.Users.ImportAsync(owner, Seal, default);
+        await store.Users.AddKeyAsync(Name, new NewAccessKey(Name, NewAccessKey.GenerateSecret(), Seal), default);
+        await store.Users.RemoveAsync(Name, default);
+        Assert.Contains(Name, await store.Identities.ListRemovedUsersAsync(default).ToListAsync());
     }
 
     private static Task<PutObjectResponse> WriteAsync(AmazonS3Client client, string bucket) =>

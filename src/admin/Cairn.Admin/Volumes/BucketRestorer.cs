@@ -27,8 +27,8 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Whether this cluster takes the place of the one that has created the backups.</summary>
     public bool ReplacesCluster { get; init; }
 
-    /// <inheritdoc cref="BucketRestore.SourceLockoutId"/>
-    public ulong SourceLockoutId { get; init; }
+    /// <summary>The lockouts that the target knows of.</summary>
+    public LockoutHistory Lockouts { get; init; } = LockoutHistory.Empty;
 
     /// <inheritdoc cref="BucketRestore.OnLost"/>
     public Action<string>? OnLost { get; init; }
@@ -118,7 +118,6 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         BackupChain chain = source.GetChain(backup.Id);
         BucketRestore restore = await BucketRestore.OpenAsync(chain, backup, token);
         restore.KeepsIdentity = ReplacesCluster || await IsOwnChainAsync(chain, token);
-        restore.SourceLockoutId = SourceLockoutId;
         restore.OnLost = OnLost;
         ArchiveHeader header = restore.Header;
         return await _s3.RunWithLatestMapAsync(RunAsync, token);
@@ -132,12 +131,14 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             await RestoreMasterKeysAsync(source, header, notes, token);
             await RestoreOwnerAsync(source, store, header, notes, token);
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
+            OsdMap map = await monitors.GetMapAsync(token);
+            restore.Lockouts = Lockouts.WithDestination(map.Fsid, store.Catalog.LockoutId);
             await restore.RunAsync(store, name, dataPool, count, token);
 
-            if (restore.NeedsReview(store))
+            if (restore.NeedsReview)
             {
                 notes.Add(
-                    "it is suspended, because its settings predate a lockout and may be a thief's; see 'cairn s3 review'"
+                    "it is suspended, because its settings may be a thief's from before a lockout; see 'cairn s3 review'"
                 );
             }
 

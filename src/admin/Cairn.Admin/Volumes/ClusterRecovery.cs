@@ -27,7 +27,7 @@ public sealed class ClusterRecovery : IDisposable
     private readonly BackupRepository _repository;
     private readonly RecoveryOptions _options;
     private readonly ClusterDescription? _description;
-    private readonly ulong _sourceLockoutId;
+    private readonly LockoutHistory _lockouts;
 
     private ClusterRecovery(
         MonitorConnection monitors,
@@ -42,7 +42,7 @@ public sealed class ClusterRecovery : IDisposable
         _repository = repository;
         _options = options;
         _description = source.Description?.Content;
-        _sourceLockoutId = source.LastLockoutId;
+        _lockouts = source.Lockouts;
     }
 
     /// <summary>The plan. Nothing has been changed until it is run.</summary>
@@ -263,7 +263,7 @@ public sealed class ClusterRecovery : IDisposable
         {
             GrantsDataPool = true,
             ReplacesCluster = !_options.IsDrill,
-            SourceLockoutId = _sourceLockoutId,
+            Lockouts = _lockouts,
         };
         IReadOnlyList<string> notes = await restorer.RestoreAsync(
             _repository,

@@ -1,3 +1,4 @@
+using Cairn.Backups.Recovery;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Export;
@@ -26,12 +27,14 @@ internal sealed class BucketRestore
 
     private readonly string _id;
     private readonly long _backupMs;
+    private readonly LockoutState _lockoutAtBackup;
     private readonly ArchiveReader _reader;
 
     private BucketRestore(BackupInfo backup, ArchiveReader reader, ArchiveHeader header)
     {
         _id = backup.Id;
         _backupMs = backup.Record!.CreatedUnixMs;
+        _lockoutAtBackup = new(backup.Cluster, header.Bucket.LockoutId, backup.Created!.Value);
         _reader = reader;
         Header = header;
     }
@@ -47,8 +50,11 @@ internal sealed class BucketRestore
     /// </summary>
     public bool KeepsIdentity { get; set; }
 
-    /// <summary>The ID of the last lockout of the S3 gateways that the target knows of, or 0.</summary>
-    public ulong SourceLockoutId { get; set; }
+    /// <summary>The lockouts that the target and the destination know of.</summary>
+    public LockoutHistory Lockouts { get; set; } = LockoutHistory.Empty;
+
+    /// <summary>Whether the bucket must stay suspended, because nobody has approved its settings since a lockout.</summary>
+    public bool NeedsReview => Header.Bucket.IsSuspended || Lockouts.HasLockoutSince(_lockoutAtBackup);
 
     /// <summary>Returns the ID of the backup whose restore into a bucket is unfinished, or null.</summary>
     public static string? FindUnfinished(BucketRecord bucket) => bucket.Documents.GetValueOrDefault(MarkerDocument);
@@ -75,14 +81,6 @@ internal sealed class BucketRestore
         }
 
         return new BucketRestore(backup, reader, header);
-    }
-
-    /// <summary>Returns whether the bucket must stay suspended, because nobody has approved its settings since a lockout.</summary>
-    public bool NeedsReview(BucketStore store)
-    {
-        ulong lastLockoutId = store.Catalog.LockoutId != 0 ? store.Catalog.LockoutId : SourceLockoutId;
-        bool predatesLockout = lastLockoutId != 0 && lastLockoutId != Header.Bucket.LockoutId;
-        return Header.Bucket.IsSuspended || predatesLockout;
     }
 
     /// <summary>Returns the bucket that an earlier run has left, or null. It throws if any other has the name.</summary>
@@ -147,7 +145,7 @@ internal sealed class BucketRestore
             current.Documents.Remove(MarkerDocument);
 
             // The suspension has inverted the ID. If there has been a lockout since, the bucket stays suspended.
-            if (!NeedsReview(store) && current.LockoutId == record.LockoutId)
+            if (!NeedsReview && current.LockoutId == record.LockoutId)
             {
                 current.LockoutId = ~record.LockoutId;
             }

@@ -48,12 +48,9 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
 
     private RecoveryStep SkipIfDistrusted(RecoveryStep step, string? distrust)
     {
-        if (cluster?.Removed.Contains((step.Kind, step.Name)) == true)
-        {
-            distrust ??= "it has been removed from this cluster";
-        }
-
-        if (distrust is null || step.State != RecoveryState.Planned)
+        bool wasRemoved = cluster?.Removed.Contains((step.Kind, step.Name)) == true;
+        string? reason = wasRemoved ? "it has been removed from this cluster" : distrust;
+        if (reason is null || step.State != RecoveryState.Planned)
         {
             return step;
         }
@@ -61,7 +58,7 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
         return step with
         {
             State = RecoveryState.Skipped,
-            Note = $"{distrust}; create it again by hand",
+            Note = $"{reason}; create it again by hand",
         };
     }
 

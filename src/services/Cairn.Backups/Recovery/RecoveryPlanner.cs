@@ -403,8 +403,12 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             .Select(static step => step.Backup!.Record!);
 
     /// <summary>Whether a description may have credentials that a thief has added or read, and a lockout has revoked.</summary>
-    private bool PredatesLockout() =>
-        source.IsFollowedByLockout || source.PredatesLockout(source.Destination, cluster.S3LockoutId);
+    private bool PredatesLockout()
+    {
+        LockoutState? described = source.Description?.GetLockoutState();
+        LockoutHistory lockouts = source.Lockouts.WithDestination(source.Destination, cluster.S3LockoutId);
+        return described is not null && lockouts.HasLockoutSince(described.Value);
+    }
 
     /// <summary>Returns why a provider or a role may be an attacker's, who then needs no access key, or null.</summary>
     private string? FindDistrust()
@@ -414,7 +418,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return "the target is not encrypted, so it could be forged";
         }
 
-        return PredatesLockout() ? "it predates the last lockout, so a thief could have added it" : null;
+        return PredatesLockout() ? "it may predate a lockout, so a thief could have added it" : null;
     }
 
     private RecoveryStep PlanUser(UserDescription user)

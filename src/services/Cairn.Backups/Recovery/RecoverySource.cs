@@ -11,9 +11,6 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     /// <summary>The description of each cluster that has used the chains.</summary>
     private IReadOnlyList<DatedDescription> AllDescriptions { get; init; } = [];
 
-    /// <summary>The newest description of each of those clusters, regardless of the time that is restored.</summary>
-    private IReadOnlyList<DatedDescription> NewestDescriptions { get; init; } = [];
-
     /// <summary>The ID of the cluster that is being recovered into.</summary>
     public Guid Destination { get; private init; }
 
@@ -23,14 +20,8 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     /// <summary>Whether the description is that of another cluster than the destination.</summary>
     public bool IsOfOtherCluster => Description is not null && Description.Cluster != Destination;
 
-    /// <summary>Whether the target shows that the S3 gateways were locked out after the description had been written.</summary>
-    public bool IsFollowedByLockout =>
-        NewestDescriptions
-            .Where(newest => newest.Written > Description?.Written && newest.Content.S3 is not null)
-            .Any(newest => PredatesLockout(newest.Cluster, newest.Content.S3.LockoutId));
-
-    /// <summary>The ID of the last lockout of the S3 gateways in the cluster that was described last, or 0.</summary>
-    public ulong LastLockoutId => NewestDescriptions.MaxBy(static newest => newest.Written)?.Content.S3?.LockoutId ?? 0;
+    /// <summary>What the newest description of each cluster shows, regardless of the time that is restored.</summary>
+    public LockoutHistory Lockouts { get; private init; } = LockoutHistory.Empty;
 
     /// <summary>Reads the list of backups and the description.</summary>
     /// <param name="destination">The ID of the cluster that is being recovered into.</param>
@@ -82,7 +73,7 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            NewestDescriptions = newest,
+            Lockouts = new([.. newest.Select(static found => found.GetLockoutState()).OfType<LockoutState>()]),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
         };
@@ -101,19 +92,6 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
 
             return all;
         }
-    }
-
-    /// <summary>Returns whether a later state of a cluster shows a lockout of the S3 gateways since the description.</summary>
-    /// <param name="lockoutId">The ID of that cluster's last lockout, or 0 if it has had none.</param>
-    public bool PredatesLockout(Guid cluster, ulong lockoutId)
-    {
-        // Another cluster may have had the described credentials at any of its lockouts.
-        if (cluster != Description?.Cluster)
-        {
-            return lockoutId != 0;
-        }
-
-        return lockoutId != (Description.Content.S3?.LockoutId ?? 0);
     }
 
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>

@@ -5,7 +5,12 @@ internal readonly struct IdentityEditor(BucketStore store)
 {
     /// <summary>Returns the record that remains of a removed user or role.</summary>
     public static ReferenceRecord CreateTombstone(IPolicyHolder removed) =>
-        new() { Name = removed.Name, Path = removed.Iam?.Path ?? "" };
+        new()
+        {
+            Name = removed.Name,
+            Path = removed.Iam?.Path ?? "",
+            AwaitedKeys = removed is UserRecord { AwaitsKeys: true },
+        };
 
     public IdentityLinks Links => new(store);
 

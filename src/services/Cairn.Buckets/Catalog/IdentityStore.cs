@@ -39,9 +39,12 @@ public sealed class IdentityStore(BucketStore store)
         return removedPath == Arns.GetPath(created.Iam);
     }
 
-    /// <summary>Lists the names of the users that have been removed, and not created again.</summary>
+    /// <summary>Lists the names of the users that have been removed, except those that still awaited their keys.</summary>
     public IAsyncEnumerable<string> ListRemovedUsersAsync(CancellationToken token) =>
-        ListNamesAsync(S3Catalog.RemovedUsers, token);
+        store
+            .Catalog.ListAsync<ReferenceRecord>(S3Catalog.RemovedUsers, after: "", token)
+            .Where(static removal => !removal.AwaitedKeys)
+            .Select(static removal => removal.Name);
 
     /// <summary>Lists the names of the roles that have been removed, and not created again.</summary>
     public IAsyncEnumerable<string> ListRemovedRolesAsync(CancellationToken token) =>

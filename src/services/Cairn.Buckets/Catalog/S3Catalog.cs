@@ -168,6 +168,7 @@ public sealed class S3Catalog
                 continue;
             }
 
+            // No transaction can write an oversized record back, so it would stop the rest of the lockout.
             IMessage? record = TryParseEntry(name, raw);
             bool isOversized = raw.Length > CatalogTransaction.MaxRecordBytes;
             if (record is null || isOversized || !IsConsistent(name, record, bucketIds))
@@ -470,10 +471,15 @@ public sealed class S3Catalog
             return;
         }
 
-        // The view shows a revocation from before the records were read, and a later one makes the commit fail.
-        await _requester.Sources.ReadAsync(transaction);
         S3CatalogView view = await GetViewAsync();
         await _requester.RequireValidAsync(view, token);
+
+        // From here on, a revocation makes the commit fail.
+        bool isPinned = await _requester.Sources.TryPinAsync(transaction, view, token);
+        if (!isPinned)
+        {
+            throw new S3Exception(S3Error.ServiceUnavailable, "The caller's credentials changed during the request.");
+        }
     }
 
     /// <summary>Makes mirrors and caches start over, because the log does not show what has been written.</summary>

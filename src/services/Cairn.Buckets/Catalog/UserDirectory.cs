@@ -67,9 +67,9 @@ public sealed class UserDirectory(BucketStore store)
             user.IsSuspended |= settings.IsSuspended || !hasSameRights;
             user.AccessKeys.Clear();
 
-            // The keys of a user who was removed here have been revoked. Adding a key clears this flag.
-            bool wasRemoved = await transaction.ExistsAsync(S3Catalog.RemovedUsers + user.Name);
-            user.AwaitsKeys = !wasRemoved;
+            // A later recovery must not add the keys that the removal of a user has revoked. Adding a key clears this flag.
+            ReferenceRecord? removal = await transaction.GetAsync<ReferenceRecord>(S3Catalog.RemovedUsers + user.Name);
+            user.AwaitsKeys = removal is null || removal.AwaitedKeys;
             foreach (KeyDescription key in keys)
             {
                 await AddKeyAsync(transaction, user, ToNewKey(key, seal));
