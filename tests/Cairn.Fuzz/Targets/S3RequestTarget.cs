@@ -181,7 +181,8 @@ internal sealed class S3RequestTarget : FuzzTarget
     {
         if (signature is not null)
         {
-            bool isValid = IsAccepted(() => signature.Verify("a secret that no input has been signed with"));
+            SigningSecret secret = new("a secret that no input has been signed with");
+            bool isValid = IsAccepted(() => signature.Verify(secret));
             Require(!isValid, "a signature is valid without the secret key");
         }
     }

@@ -102,6 +102,17 @@ public sealed class SignatureTests
                 iter: 1_000
             );
 
+    [Fact]
+    public void A_secret_derives_a_new_key_whenever_the_scope_changes()
+    {
+        SigningSecret secret = new(Secret);
+        foreach (string start in (string[])["20130524/a/s3", "20130524/a/s3", "20130524/a/iam", "20130525/a/iam"])
+        {
+            string scope = $"{start}/aws4_request";
+            Assert.Equal(new SigningSecret(Secret).GetSigningKey(scope), secret.GetSigningKey(scope));
+        }
+    }
+
     private static (S3Request Request, ChunkSigner? Signer) Verify(string text, long nowMs)
     {
         string[] lines = text.Split('\n');
@@ -116,7 +127,7 @@ public sealed class SignatureTests
         }
 
         S3Request request = new(first[0], first[^1], headers, ["s3.amazonaws.com"]);
-        return (request, RequestSignature.Parse(request, nowMs)?.Verify(Secret));
+        return (request, RequestSignature.Parse(request, nowMs)?.Verify(new SigningSecret(Secret)));
     }
 
     private static string Decode(string body, int inputBytes, int outputBytes)

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Cairn.Buckets.Catalog;
 using Cairn.Common;
 using Cairn.Control;
@@ -11,6 +12,9 @@ namespace Cairn.S3.Api;
 /// </summary>
 internal sealed class S3Authenticator(S3Call call)
 {
+    /// <summary>The secrets that have been unsealed. Each is forgotten when the catalog's cache drops its record.</summary>
+    private static readonly ConditionalWeakTable<AccessKeyRecord, SigningSecret> Secrets = [];
+
     public Caller Caller => Credential?.Caller ?? Caller.Anonymous;
 
     /// <summary>Null if the request is anonymous.</summary>
@@ -64,7 +68,7 @@ internal sealed class S3Authenticator(S3Call call)
     private async ValueTask<ICredential> VerifySessionAsync(RequestSignature signature, string token)
     {
         Session session = call.Gateway.Sessions.Open(signature.AccessKey, token);
-        Signer = signature.Verify(session.Record.Secret);
+        Signer = signature.Verify(new SigningSecret(session.Record.Secret));
         VerifiedSignature = signature;
         Require(call.NowMs < session.Record.ExpiresMs, ExpiredToken, "The session token has expired.");
 
@@ -81,7 +85,7 @@ internal sealed class S3Authenticator(S3Call call)
         UserRecord? user = await call.View.FindUserAsync(key.User, call.Token);
         Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
 
-        string secret = await ReadSecretAsync(signature.AccessKey, key);
+        SigningSecret secret = await ReadSecretAsync(signature.AccessKey, key);
 
         // Verify throws if the signature is wrong, so only the holder of the key learns why it is refused.
         Signer = signature.Verify(secret);
@@ -96,8 +100,13 @@ internal sealed class S3Authenticator(S3Call call)
     }
 
     /// <summary>Unseals a key's secret. If that fails, the gateway reports the error to the cluster's health.</summary>
-    private async ValueTask<string> ReadSecretAsync(string id, AccessKeyRecord key)
+    private async ValueTask<SigningSecret> ReadSecretAsync(string id, AccessKeyRecord key)
     {
+        if (Secrets.TryGetValue(key, out SigningSecret? known))
+        {
+            return known;
+        }
+
         string? secret = await AccessKeySecrets.TryReadAsync(id, key, call.Gateway.Keyring.TryUnsealAsync, call.Token);
         if (secret is null)
         {
@@ -107,6 +116,6 @@ internal sealed class S3Authenticator(S3Call call)
             );
         }
 
-        return secret;
+        return Secrets.GetOrAdd(key, new SigningSecret(secret));
     }
 }

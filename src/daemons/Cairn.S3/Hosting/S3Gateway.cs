@@ -13,6 +13,7 @@ using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Primitives;
 
 namespace Cairn.S3.Hosting;
 
@@ -272,10 +273,13 @@ internal sealed class S3Gateway(
 
     private S3Request ParseRequest(HttpRequest request, string target)
     {
-        Dictionary<string, string> headers = request.Headers.ToDictionary(
-            static header => header.Key.ToLowerInvariant(),
-            static header => string.Join(',', (IEnumerable<string?>)header.Value)
-        );
+        Dictionary<string, string> headers = new(request.Headers.Count);
+        foreach ((string name, StringValues values) in request.Headers)
+        {
+            string value = values is [string single] ? single : string.Join(',', values.ToArray());
+            headers.Add(name.ToLowerInvariant(), value);
+        }
+
         return new S3Request(request.Method, target, headers, domains);
     }
 

@@ -59,7 +59,7 @@ internal abstract class RequestSignature(string accessKey)
 
     /// <returns>The signer of the body's chunks, if this kind of signature has one.</returns>
     /// <exception cref="S3Exception">The signature is wrong.</exception>
-    public abstract ChunkSigner? Verify(string secret);
+    public abstract ChunkSigner? Verify(SigningSecret secret);
 
     /// <summary>Compares signatures in constant time.</summary>
     public static bool AreEqual(string expected, string actual) =>

@@ -170,6 +170,11 @@ internal sealed class S3Request
     /// </summary>
     public static string? FindHostBucket(string hostHeader, IReadOnlyList<string> domains)
     {
+        if (domains.Count == 0)
+        {
+            return null;
+        }
+
         string host = hostHeader.Split(':')[0].ToLowerInvariant();
         if (domains.Contains(host))
         {

@@ -1,8 +1,10 @@
 using System.Buffers.Text;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Unicode;
+using Cairn.Common;
 
 namespace Cairn.S3.Protocol;
 
@@ -20,11 +22,31 @@ internal static class S3Text
         }
     }
 
+    /// <inheritdoc cref="Require(bool, S3Error, string)"/>
+    /// <remarks>The message is built only if it is needed.</remarks>
+    public static void Require(
+        [DoesNotReturnIf(false)] bool condition,
+        S3Error error,
+        [InterpolatedStringHandlerArgument(nameof(condition))] ref AssertionMessageHandler message
+    )
+    {
+        if (!condition)
+        {
+            throw new S3Exception(error, message.ToStringAndClear());
+        }
+    }
+
     /// <summary>
     /// Undoes percent-encoding. Unlike the framework's methods, it refuses what is not UTF-8 instead of replacing it.
     /// </summary>
     public static string Unescape(string text)
     {
+        bool isPlain = Ascii.IsValid(text) && !text.AsSpan().ContainsAny('%', '\0');
+        if (isPlain)
+        {
+            return text;
+        }
+
         // The bytes are decoded in place, because the result is never longer than the input.
         byte[] bytes = Encoding.Latin1.GetBytes(text);
         int length = 0;
@@ -57,15 +79,16 @@ internal static class S3Text
     {
         foreach (string parameter in query.Replace('+', ' ').Split('&', StringSplitOptions.RemoveEmptyEntries))
         {
-            string[] parts = parameter.Split('=', 2);
-            string name = Unescape(parts[0]);
-            string value = parts.Length == 2 ? Unescape(parts[1]) : "";
+            int separator = parameter.IndexOf('=', StringComparison.Ordinal);
+            string name = Unescape(separator < 0 ? parameter : parameter[..separator]);
+            string value = separator < 0 ? "" : Unescape(parameter[(separator + 1)..]);
             yield return (name, value);
         }
     }
 
     /// <summary>Converts text from a query or a form to the value of a header.</summary>
-    public static string ToHeaderValue(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
+    public static string ToHeaderValue(string text) =>
+        Ascii.IsValid(text) ? text : Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
 
     /// <summary>Whether a value has no ASCII control characters other than tabs.</summary>
     public static bool IsValidHeaderValue(string value) => !value.Any(static c => c is (< ' ' and not '\t') or '\x7f');

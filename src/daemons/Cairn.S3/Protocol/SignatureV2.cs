@@ -28,9 +28,9 @@ internal sealed class SignatureV2(string accessKey, string signature, params byt
         return Create(request, request.Query["AWSAccessKeyId"], request.GetQuery("Signature") ?? "", expires!);
     }
 
-    public override ChunkSigner? Verify(string secret)
+    public override ChunkSigner? Verify(SigningSecret secret)
     {
-        byte[] key = Encoding.UTF8.GetBytes(secret);
+        byte[] key = Encoding.UTF8.GetBytes(secret.Text);
         bool isMatch = signed.Any(text => AreEqual(Sign(key, text), signature));
         RequireMatch(isMatch);
         return null;

@@ -19,18 +19,19 @@ internal sealed class SignatureV4 : RequestSignature
     private const long MaxLifetimeSeconds = 7 * 86_400;
     private const int MaxSignedHeaders = 128;
 
-    private static readonly string[] QueryFields =
+    /// <summary>The parameters of a presigned URL, and the condition keys with which a policy can test them.</summary>
+    private static readonly (string Parameter, string ConditionKey)[] QueryFields =
     [
-        "Algorithm",
-        "Credential",
-        "Date",
-        "Expires",
-        "Signature",
-        "SignedHeaders",
+        ("X-Amz-Algorithm", "s3:x-amz-algorithm"),
+        ("X-Amz-Credential", "s3:x-amz-credential"),
+        ("X-Amz-Date", "s3:x-amz-date"),
+        ("X-Amz-Expires", "s3:x-amz-expires"),
+        ("X-Amz-Signature", "s3:x-amz-signature"),
+        ("X-Amz-SignedHeaders", "s3:x-amz-signedheaders"),
     ];
 
-    private readonly string[] _scope;
-    private readonly string _time;
+    private readonly string _scope;
+    private readonly string _timeAndScope;
     private readonly string _signature;
 
     /// <summary>
@@ -51,29 +52,29 @@ internal sealed class SignatureV4 : RequestSignature
     )
         : base(credential[0])
     {
-        _time = DateTimeOffset
+        string time = DateTimeOffset
             .FromUnixTimeMilliseconds(timeMs)
             .ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
-        _scope = credential[1..];
+        string[] scope = credential[1..];
+        _scope = string.Join('/', scope);
+        _timeAndScope = $"{time}\n{_scope}";
         _signature = signature;
         _getSignedTexts = getSignedTexts;
 
         // The scope's date must be the date part of the request's time. Any region is accepted.
-        string date = _time[.."yyyyMMdd".Length];
+        string date = time[.."yyyyMMdd".Length];
         Require(
-            _scope is [_, _, _, "aws4_request"] && _scope[0] == date,
+            scope is [_, _, _, "aws4_request"] && scope[0] == date,
             AuthorizationHeaderMalformed,
             "The credential must be ACCESS-KEY/DATE/REGION/SERVICE/aws4_request, with the date of the request."
         );
 
         // A signature for S3 need not cover the body, which in IAM and STS is the whole request.
-        if (_scope[2] != service)
+        if (scope[2] != service)
         {
             throw new S3Exception(AuthorizationHeaderMalformed, $"The credential must be for the service {service}.");
         }
     }
-
-    private string TimeAndScope => $"{_time}\n{string.Join('/', _scope)}";
 
     /// <summary>Parses the signature in an Authorization header, and checks that the request is recent.</summary>
     public static SignatureV4 FromHeader(S3Request request, string header, long nowMs) =>
@@ -115,9 +116,9 @@ internal sealed class SignatureV4 : RequestSignature
     /// </summary>
     public static SignatureV4 FromQuery(S3Request request, long nowMs)
     {
-        long? timeMs = TryParseIsoTime(GetQueryField(request, "Date"));
-        long? lifetimeSeconds = TryParseNumber(GetQueryField(request, "Expires"));
-        string algorithm = GetQueryField(request, "Algorithm");
+        long? timeMs = TryParseIsoTime(GetQueryField(request, "X-Amz-Date"));
+        long? lifetimeSeconds = TryParseNumber(GetQueryField(request, "X-Amz-Expires"));
+        string algorithm = GetQueryField(request, "X-Amz-Algorithm");
         Require(
             algorithm == Algorithm && timeMs is not null,
             AuthorizationQueryParametersError,
@@ -126,9 +127,9 @@ internal sealed class SignatureV4 : RequestSignature
         RequireValidNow(signedAtMs: timeMs.Value, lifetimeSeconds, nowMs);
 
         string payloadHash = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
-        string credential = GetQueryField(request, "Credential");
-        string signedHeaders = GetQueryField(request, "SignedHeaders");
-        string signature = GetQueryField(request, "Signature");
+        string credential = GetQueryField(request, "X-Amz-Credential");
+        string signedHeaders = GetQueryField(request, "X-Amz-SignedHeaders");
+        string signature = GetQueryField(request, "X-Amz-Signature");
         SignatureV4 result = Create(
             request,
             S3Service,
@@ -139,10 +140,10 @@ internal sealed class SignatureV4 : RequestSignature
             payloadHash
         );
 
-        // The conditions of a bucket policy can test the fields of the signature.
-        foreach (string name in QueryFields)
+        result.PolicyValues.EnsureCapacity(QueryFields.Length);
+        foreach ((string parameter, string conditionKey) in QueryFields)
         {
-            result.PolicyValues[$"s3:x-amz-{name.ToLowerInvariant()}"] = GetQueryField(request, name);
+            result.PolicyValues[conditionKey] = GetQueryField(request, parameter);
         }
 
         return result;
@@ -178,17 +179,12 @@ internal sealed class SignatureV4 : RequestSignature
 
     public static string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.Latin1.GetBytes(text)));
 
-    public override ChunkSigner Verify(string secret)
+    public override ChunkSigner Verify(SigningSecret secret)
     {
-        byte[] key = Encoding.UTF8.GetBytes($"AWS4{secret}");
-        foreach (string part in _scope)
-        {
-            key = HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(part));
-        }
-
-        bool isMatch = _getSignedTexts(TimeAndScope).Any(text => AreEqual(Sign(key, text), _signature));
+        byte[] key = secret.GetSigningKey(_scope);
+        bool isMatch = _getSignedTexts(_timeAndScope).Any(text => AreEqual(Sign(key, text), _signature));
         RequireMatch(isMatch);
-        return new ChunkSigner(key, TimeAndScope, _signature);
+        return new ChunkSigner(key, _timeAndScope, _signature);
     }
 
     private static IEnumerable<string> GetStringsToSign(IEnumerable<string> canonicalRequests, string timeAndScope) =>
@@ -217,8 +213,8 @@ internal sealed class SignatureV4 : RequestSignature
     }
 
     private static string GetQueryField(S3Request request, string name) =>
-        request.GetQuery($"X-Amz-{name}")
-        ?? throw new S3Exception(AuthorizationQueryParametersError, $"The query parameter X-Amz-{name} is missing.");
+        request.GetQuery(name)
+        ?? throw new S3Exception(AuthorizationQueryParametersError, $"The query parameter {name} is missing.");
 
     /// <summary>
     /// Checks the list of signed headers, and reduces the request to the canonical form that the client has signed. The
@@ -242,10 +238,11 @@ internal sealed class SignatureV4 : RequestSignature
 
         // Some clients sign the path as they have sent it instead of its canonical form, so there are up to two
         // candidate texts. Verification gets them from the callback, and accepts a signature of either.
-        string[] paths = [EscapePath(request.Path), request.RawPath];
-        IEnumerable<string> canonicalRequests = paths
-            .Distinct()
-            .Select(path => $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payloadHash}");
+        string canonicalPath = EscapePath(request.Path);
+        string[] paths = canonicalPath == request.RawPath ? [canonicalPath] : [canonicalPath, request.RawPath];
+        IEnumerable<string> canonicalRequests = paths.Select(path =>
+            $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payloadHash}"
+        );
         return new SignatureV4(service, credential.Split('/'), timeMs, signature, getSignedTexts: timeAndScope =>
             GetStringsToSign(canonicalRequests, timeAndScope)
         );
@@ -272,12 +269,17 @@ internal sealed class SignatureV4 : RequestSignature
 
     private static string GetCanonicalQuery(S3Request request)
     {
-        IEnumerable<string> parameters = request
-            .Query.Where(static p => p.Key != "X-Amz-Signature")
-            .Select(static p => (Name: Uri.EscapeDataString(p.Key), Value: Uri.EscapeDataString(p.Value)))
-            .OrderBy(static p => p.Name, StringComparer.Ordinal)
-            .Select(static p => $"{p.Name}={p.Value}");
-        return string.Join('&', parameters);
+        List<(string Name, string Value)> parameters = new(request.Query.Count);
+        foreach ((string name, string value) in request.Query)
+        {
+            if (name != "X-Amz-Signature")
+            {
+                parameters.Add((Uri.EscapeDataString(name), Uri.EscapeDataString(value)));
+            }
+        }
+
+        parameters.Sort(static (left, right) => string.CompareOrdinal(left.Name, right.Name));
+        return string.Join('&', parameters.ConvertAll(static p => $"{p.Name}={p.Value}"));
     }
 
     /// <summary>Formats a header as a line in which the value is trimmed, and its white space is collapsed.</summary>
