@@ -41,6 +41,9 @@ public sealed class Bucket
     private readonly long _openedAt;
     private readonly ulong _lockoutIdAtOpen;
 
+    /// <summary>The timestamp at which the credential and the configuration were last known to be valid.</summary>
+    private long _validatedAt;
+
     internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, ShardMap map, BlobStore blobs)
     {
         Store = store;
@@ -48,6 +51,7 @@ public sealed class Bucket
         Blobs = blobs;
         _owner = owner;
         _openedAt = store.Time.GetTimestamp();
+        _validatedAt = _openedAt;
         _lockoutIdAtOpen = store.Catalog.LockoutId;
         Index = new BucketIndex(map, store.Time, CancelRemovalAsync, Quotas.HasAny ? AccountAsync : null);
     }
@@ -76,6 +80,12 @@ public sealed class Bucket
     internal BucketStore Store { get; }
 
     internal BucketIndex Index { get; }
+
+    /// <summary>
+    /// The index for a client's changes. A client can make them wait for each other, so they are validated again if they have
+    /// waited.
+    /// </summary>
+    internal BucketIndex ClientIndex => Index.WithConfirmation(RevalidateIfStaleAsync);
 
     internal BlobStore Blobs { get; }
 
@@ -191,7 +201,7 @@ public sealed class Bucket
     )
     {
         BucketClosure.RequireOpen(Record, Store);
-        return Index.RunAsync(
+        return ClientIndex.RunAsync(
             key,
             VersionRules.GetNames(key, versionId),
             entries => ModifyVersion(entries, key, versionId, change),
@@ -274,6 +284,7 @@ public sealed class Bucket
             return;
         }
 
+        long startedAt = Store.Time.GetTimestamp();
         S3CatalogView view = await Store.Catalog.GetViewAsync();
         if (Credential is not null)
         {
@@ -288,6 +299,7 @@ public sealed class Bucket
 
         BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
         RequireUnchanged(current);
+        Volatile.Write(ref _validatedAt, startedAt);
     }
 
     /// <summary>Applies the quotas before any data is received.</summary>
@@ -357,7 +369,7 @@ public sealed class Bucket
         {
             BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
             headroom -= otherCommits;
-            return await Index.RunAsync(key, Recorder.AddCounterName(key, entryNames), Decide, token);
+            return await ClientIndex.RunAsync(key, Recorder.AddCounterName(key, entryNames), Decide, token);
 
             T Decide(KeyTransaction entries) => DecideWithinQuota(entries, decide, headroom);
         }
@@ -789,6 +801,12 @@ public sealed class Bucket
             var aborts = page.Items.Select(upload => Uploads.AbortIfOpenAsync(upload.Key, upload.Object!.Id, token));
             await Task.WhenAll(aborts);
         }
+    }
+
+    private Task RevalidateIfStaleAsync(CancellationToken token)
+    {
+        TimeSpan age = Store.Time.GetElapsedTime(Volatile.Read(ref _validatedAt));
+        return age > ConfigLifetime ? RevalidateAsync(bytes: 0, token) : Task.CompletedTask;
     }
 
     private bool WasOpenedRecently() => Store.Time.GetElapsedTime(_openedAt) <= ConfigLifetime;

@@ -196,20 +196,15 @@ public readonly struct MultipartUploads(Bucket bucket)
     }
 
     /// <summary>Aborts an open upload, and discards its parts.</summary>
-    public async Task AbortAsync(string key, string id, CancellationToken token)
-    {
-        await bucket.Index.ForCleanup.UpdateAsync(key, GetUploadNames(key, id), Abort, token);
-        await CleanUpOrDeferAsync(key, id);
-
-        void Abort(KeyTransaction entries) => MarkFinished(entries, GetOpen(entries, id), kept: []);
-    }
+    public Task AbortAsync(string key, string id, CancellationToken token) =>
+        AbortAsync(bucket.ClientIndex, key, id, token);
 
     /// <summary>Aborts an upload that was listed, unless its owner has finished it since.</summary>
     public async Task AbortIfOpenAsync(string key, string id, CancellationToken token)
     {
         try
         {
-            await AbortAsync(key, id, token);
+            await AbortAsync(bucket.Index, key, id, token);
         }
         catch (S3Exception e) when (e.Error == S3Error.NoSuchUpload)
         {
@@ -229,6 +224,14 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             await RemovePartsAsync(key, id, numbers, removeUpload: isLastBatch, token);
         }
+    }
+
+    private async Task AbortAsync(BucketIndex index, string key, string id, CancellationToken token)
+    {
+        await index.ForCleanup.UpdateAsync(key, GetUploadNames(key, id), Abort, token);
+        await CleanUpOrDeferAsync(key, id);
+
+        void Abort(KeyTransaction entries) => MarkFinished(entries, GetOpen(entries, id), kept: []);
     }
 
     /// <summary>Checks that an object uses only the blobs of its upload's parts, and each at most once.</summary>

@@ -16,11 +16,13 @@ namespace Cairn.Buckets.Index;
 /// Cancels any attempt to remove the bucket, or throws if it has been removed. Null for cleanup.
 /// </param>
 /// <param name="account">Accounts for a commit to a key in a shard, if a quota applies.</param>
+/// <param name="confirm">See <see cref="WithConfirmation"/>.</param>
 internal sealed class BucketIndex(
     ShardMap map,
     TimeProvider time,
     Func<CancellationToken, Task>? cancelRemoval,
-    Func<string, string, KeyTransaction, Task>? account
+    Func<string, string, KeyTransaction, Task>? account,
+    Func<CancellationToken, Task>? confirm = null
 )
 {
     /// <summary>The number of conflicts after which a transaction is still repeated without a delay.</summary>
@@ -42,7 +44,11 @@ internal sealed class BucketIndex(
     /// <summary>
     /// The same index for writes that add nothing that a client can see, and so are allowed in sealed shards.
     /// </summary>
-    public BucketIndex ForCleanup => new(map, time, cancelRemoval: null, account);
+    public BucketIndex ForCleanup => new(map, time, cancelRemoval: null, account, confirm);
+
+    /// <summary>Returns the same index with a check that runs just before each write, and throws to prevent it.</summary>
+    public BucketIndex WithConfirmation(Func<CancellationToken, Task> check) =>
+        new(map, time, cancelRemoval, account, check);
 
     /// <summary>Reads a key's entries, and commits the changes that a function makes, atomically.</summary>
     /// <remarks>
@@ -101,6 +107,11 @@ internal sealed class BucketIndex(
                 await cancelRemoval(token);
                 await TryUnsealAsync(shard, token);
                 continue;
+            }
+
+            if (confirm is not null)
+            {
+                await confirm(token);
             }
 
             OperationResult? committed = await TryCommitAsync(shard, transaction);

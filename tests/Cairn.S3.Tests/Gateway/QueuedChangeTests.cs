@@ -1,0 +1,86 @@
+using System.Text.Json.Nodes;
+using Amazon.Runtime;
+using Amazon.S3;
+using Amazon.S3.Model;
+using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Index;
+using Cairn.Client;
+
+namespace Cairn.S3.Tests.Gateway;
+
+/// <summary>A thief can make its changes wait for each other. They must not commit after the removal of its key.</summary>
+public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
+{
+    private const string Key = "k";
+
+    [Theory]
+    [InlineData("put")]
+    [InlineData("delete")]
+    [InlineData("modify")]
+    [InlineData("abort")]
+    public async Task A_change_to_an_object_is_refused_if_its_key_is_removed_while_it_waits(string kind)
+    {
+        await PutAsync(Key, "text");
+        string uploadId = (await Client.InitiateMultipartUploadAsync(Name, Key)).UploadId;
+        LaterClock clock = new();
+        CairnClientOptions options = CairnClientOptions.FromFile(S3.Cluster.ConfPath, "client.admin");
+        await using CairnClient cluster = await CairnClient.ConnectAsync(options with { Time = clock });
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        ObjectRecord? before = await bucket.FindAsync(Key, versionId: null, default);
+        AccessKeyCredential credential = await CreateCredentialAsync(bucket.Store);
+
+        // The change passes its first check, if it has one, and then waits behind this turn.
+        bucket = bucket.Store.Open(bucket.Record);
+        bucket.Credential = credential;
+        using KeyTurns.Turn earlier = new(bucket.Index.Map.Turns, Key);
+        await earlier.TakeAsync(default);
+        Task change = kind switch
+        {
+            "put" => bucket.PutAsync(Key, new Payload(Stream.Null, 0), static () => new(), check: null, default),
+            "delete" => bucket.DeleteAsync(Key, versionId: null, "alice", false, check: null, default),
+            "modify" => bucket.ModifyAsync(Key, versionId: null, static version => version!.Tags.Add(new Pair()), default),
+            _ => bucket.Uploads.AbortAsync(Key, uploadId, default),
+        };
+
+        await bucket.Store.Users.RemoveKeyAsync("alice", credential.Id, default);
+        clock.Later = 2 * Bucket.ConfigLifetime;
+        earlier.Dispose();
+
+        S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => change);
+        Assert.Equal(S3Error.AccessDenied, refusal.Error);
+        Assert.Equal(before, await bucket.FindAsync(Key, versionId: null, default));
+        Assert.NotNull(await bucket.Uploads.FindAsync(Key, uploadId, default));
+    }
+
+    [Fact]
+    public async Task A_gateway_commits_no_change_to_a_bucket_after_its_key_has_been_removed()
+    {
+        const int Requests = 24;
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        string json = await S3.Cluster.CairnAsync("s3", "key", "create", "alice", "--format", "json");
+        JsonNode key = JsonNode.Parse(json)!;
+        string id = (string)key["access_key"]!;
+        using AmazonS3Client thief = S3.Gateways[0].Connect(new BasicAWSCredentials(id, (string)key["secret_key"]!));
+
+        Task[] changes = [.. Enumerable.Range(0, Requests).Select(number => TagBucketAsync(thief, $"{number}"))];
+        await await Task.WhenAny(changes);
+        await store.Users.RemoveKeyAsync("alice", id, default);
+        BucketRecord afterRemoval = (await OpenBucketAsync(cluster, new())).Record;
+
+        await Task.WhenAll(changes.Select(GetErrorAsync));
+        Assert.Equal(afterRemoval, (await OpenBucketAsync(cluster, new())).Record);
+    }
+
+    private Task<PutBucketTaggingResponse> TagBucketAsync(AmazonS3Client client, string value) =>
+        client.PutBucketTaggingAsync(Name, [new Tag { Key = "number", Value = value }]);
+
+    private async Task<AccessKeyCredential> CreateCredentialAsync(BucketStore store)
+    {
+        NewAccessKey newKey = new(Name, NewAccessKey.GenerateSecret(), static (secret, _) => secret);
+        AccessKeyRecord key = await store.Users.AddKeyAsync("alice", newKey, default);
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        UserRecord? alice = await view.FindUserAsync("alice", default);
+        return new AccessKeyCredential(Name, key, await Callers.ForKeyAsync(view, alice!, key, default));
+    }
+}
