@@ -256,11 +256,11 @@ public sealed class Bucket
     }
 
     /// <inheritdoc cref="BucketStore.RemoveAsync"/>
-    public async Task RemoveAsync()
+    public async Task RemoveAsync(params IReadOnlyList<CommitCondition> conditions)
     {
         // The open uploads of a removed bucket no longer count toward the quota. So aborting them cannot be left to
         // maintenance, and the removal cannot be canceled.
-        await Store.OnBehalfOf(Credential).RemoveAsync(Record, CancellationToken.None);
+        await Store.WithConditions(conditions).RemoveAsync(Record, CancellationToken.None);
 
         bool hasSizeQuota = Quotas.GetSizeLimit().Account is not null;
         if (hasSizeQuota)

@@ -78,15 +78,14 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     /// <summary>
-    /// Returns a copy for one request, whose changes to the catalog commit only while a credential is valid. It shares all
+    /// Returns a copy for one request, whose changes to the catalog commit only while some conditions hold. It shares all
     /// caches with the original.
     /// </summary>
-    /// <param name="requester">Null for an anonymous request.</param>
-    public BucketStore OnBehalfOf(ICredential? requester)
+    public BucketStore WithConditions(params IReadOnlyList<CommitCondition> conditions)
     {
         BucketStore store = (BucketStore)MemberwiseClone();
         store._userUsage = UserUsage;
-        store.Catalog = Catalog.OnBehalfOf(requester);
+        store.Catalog = Catalog.WithConditions(conditions);
         return store;
     }
 
@@ -146,7 +145,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
             // A client could otherwise fill the catalog with refused creations, whose orphans remain for a day.
             // The cause of the refusal can be that its credential is no longer valid.
-            S3Catalog unconditional = Catalog.OnBehalfOf(requester: null);
+            S3Catalog unconditional = Catalog.WithConditions([]);
             await unconditional.UpdateAsync(transaction => RemoveOrphanAsync(transaction, bucket.Id), token);
             throw;
         }

@@ -246,7 +246,7 @@ public sealed class IdentityTests(GatewayFixture s3) : GatewayTestBase(s3)
         AccessKeyCredential credential = new(Name, key, await Callers.ForKeyAsync(view, alice!, key, default));
         InterruptedCredential stolen = new(credential, () => store.Users.RemoveKeyAsync("alice", Name, default));
 
-        S3Catalog catalog = store.OnBehalfOf(stolen).Catalog;
+        S3Catalog catalog = store.WithConditions(new CredentialCondition(stolen)).Catalog;
         Task change = catalog.UpdateBucketAsync(bucket.Record, static record => record.IsCompressed = true, default);
 
         S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => change);

@@ -38,7 +38,12 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
         {
             "put" => bucket.PutAsync(Key, new Payload(Stream.Null, 0), static () => new(), check: null, default),
             "delete" => bucket.DeleteAsync(Key, versionId: null, "alice", false, check: null, default),
-            "modify" => bucket.ModifyAsync(Key, versionId: null, static version => version!.Tags.Add(new Pair()), default),
+            "modify" => bucket.ModifyAsync(
+                Key,
+                versionId: null,
+                static version => version!.Tags.Add(new Pair()),
+                default
+            ),
             _ => bucket.Uploads.AbortAsync(Key, uploadId, default),
         };
 
@@ -70,6 +75,29 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
 
         await Task.WhenAll(changes.Select(GetErrorAsync));
         Assert.Equal(afterRemoval, (await OpenBucketAsync(cluster, new())).Record);
+    }
+
+    [Fact]
+    public async Task A_public_policy_that_allows_its_own_replacement_stays_removed()
+    {
+        const int Requests = 8;
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        await AllowAnyoneAsync();
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        string policy = bucket.Record.Documents["policy"];
+
+        // Each request differs, so that it has something to commit.
+        Task<string>[] changes =
+        [
+            .. Enumerable
+                .Range(1, Requests)
+                .Select(number => SendAsync("PUT", "?policy", new StringContent(policy + new string(' ', number)))),
+        ];
+        Assert.Equal("OK", await await Task.WhenAny(changes));
+        await bucket.Store.Catalog.UpdateBucketAsync(bucket.Record, static b => b.Documents.Remove("policy"), default);
+        await Task.WhenAll(changes);
+
+        Assert.DoesNotContain("policy", (await OpenBucketAsync(cluster, new())).Record.Documents.Keys);
     }
 
     private Task<PutBucketTaggingResponse> TagBucketAsync(AmazonS3Client client, string value) =>

@@ -37,7 +37,11 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
     private BucketOptions _options = null!;
     private KeyOperations? _keys;
     private CatalogOperations _catalog = null!;
+    private RevocationRaces _revocations = null!;
     private BucketRecord? _bucket;
+
+    /// <summary>The bucket whose settings thieves try to change.</summary>
+    private BucketRecord? _contested;
 
     /// <summary>Null in the runs whose bucket has no notification rule.</summary>
     private EventHistory? _events;
@@ -62,6 +66,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         _untilUs = untilUs;
         _keys = new KeyOperations(simCluster, random, isVersioned);
         _catalog = new CatalogOperations(simCluster, random, _keys);
+        _revocations = new RevocationRaces(simCluster, random, _keys);
         _events = random.NextBool(0.5) ? new EventHistory() : null;
         _options = new()
         {
@@ -122,6 +127,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         }
 
         _bucket = await store.CreateAsync(template, default);
+        _contested = await store.CreateAsync(new() { Name = "contested", Owner = Owner }, default);
 
         BucketRecord? mergeBucket = null;
         bool skipsMerge = hasFaults || _random.NextBool(0.7);
@@ -167,6 +173,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         }
 
         await store.RemoveAsync(_bucket!, default);
+        await store.RemoveAsync(_contested!, default);
         await RemoveSpareBucketAsync(store);
         await MaintainAsync(store);
 
@@ -288,6 +295,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             Repeat(process, maxGapUs: 2_000_000, () => RaceRemovalAsync(store));
             Repeat(process, maxGapUs: 3_000_000, () => _catalog.WriteAsync(store));
             Repeat(process, maxGapUs: 1_000_000, () => _catalog.ReadAsync(process, store));
+            Repeat(process, maxGapUs: 10_000_000, () => _revocations.RunAsync(store, _contested!));
             if (_events is not null)
             {
                 Repeat(process, maxGapUs: 1_000_000, () => _events.DeliverAsync(store.Open(_bucket!)));

@@ -77,7 +77,7 @@ internal static class BucketApi
     public static async Task DeleteAsync(S3Call call)
     {
         S3Authorizer.Authorize(call, "DeleteBucket");
-        await call.Bucket.RemoveAsync();
+        await call.Bucket.RemoveAsync(call.ListCommitConditions());
     }
 
     public static Task GetLocationAsync(S3Call call)
@@ -434,7 +434,6 @@ internal static class BucketApi
 
         void ChangeAndValidate(BucketRecord bucket)
         {
-            Require(bucket.Owner == call.Config.Record.Owner, SlowDown, "The bucket has just been transferred.");
             BucketRecord before = bucket.Clone();
             change(bucket);
             BucketConfig.RequireValidChange(before, bucket);

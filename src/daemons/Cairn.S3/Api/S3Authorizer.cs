@@ -1,4 +1,5 @@
 using Cairn.Buckets.Catalog;
+using Cairn.Common;
 using Cairn.S3.Config;
 using Cairn.S3.Limits;
 
@@ -17,8 +18,18 @@ internal static class S3Authorizer
 {
     /// <summary>Refuses the request unless the action is allowed on its bucket or on its key.</summary>
     /// <param name="action">Without its service, such as PutObject.</param>
-    public static void Authorize(S3Call call, string action) =>
+    public static void Authorize(S3Call call, string action)
+    {
         RequireAllowed(call, call.Config, Describe(call, action, call.Key));
+        call.AuthorizedAction = action;
+    }
+
+    /// <summary>Repeats <see cref="Authorize"/> with a later record of the bucket.</summary>
+    public static void AuthorizeAgain(S3Call call, BucketRecord later)
+    {
+        Invariant.Require(call.AuthorizedAction is not null, "a bucket is changed only after an authorization");
+        RequireAllowed(call, BucketConfig.Of(later), Describe(call, call.AuthorizedAction, call.Key));
+    }
 
     /// <summary>Decides an action on the bucket or on the key of the request.</summary>
     /// <param name="version">The version that the action is about, if it has been read.</param>

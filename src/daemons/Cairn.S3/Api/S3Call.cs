@@ -64,8 +64,11 @@ internal sealed class S3Call : IDisposable
     /// </summary>
     public RetentionLimit MaxRetention { get; private set; }
 
-    /// <summary>The store through which an authenticated request must change the catalog.</summary>
-    public BucketStore CallerStore => Gateway.Store.OnBehalfOf(Authenticator.Credential);
+    /// <summary>The store through which a request must change the catalog.</summary>
+    public BucketStore CallerStore => Gateway.Store.WithConditions(ListCommitConditions());
+
+    /// <summary>The action that <see cref="S3Authorizer.Authorize"/> has allowed, or null.</summary>
+    public string? AuthorizedAction { get; set; }
 
     public string Key => Request.Key;
 
@@ -147,6 +150,23 @@ internal sealed class S3Call : IDisposable
         }
 
         return (bucket, config);
+    }
+
+    /// <summary>Returns what the request's authorization rests on.</summary>
+    public List<CommitCondition> ListCommitConditions()
+    {
+        List<CommitCondition> conditions = [];
+        if (Authenticator.Credential is ICredential credential)
+        {
+            conditions.Add(new CredentialCondition(credential));
+        }
+
+        if (Config is not null)
+        {
+            conditions.Add(new BucketAccessCondition(Config.Record, later => S3Authorizer.AuthorizeAgain(this, later)));
+        }
+
+        return conditions;
     }
 
     /// <summary>Makes <see cref="View"/> include the changes up to now.</summary>

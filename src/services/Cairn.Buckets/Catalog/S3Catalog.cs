@@ -47,8 +47,7 @@ public sealed class S3Catalog
     private readonly CatalogReader _reader;
     private readonly CatalogViews _views;
 
-    /// <summary>The credential without which no transaction may commit, or null.</summary>
-    private ICredential? _requester;
+    private IReadOnlyList<CommitCondition> _conditions = [];
 
     internal S3Catalog(CairnClient client, PoolContext pool, BucketOptions options)
     {
@@ -421,11 +420,11 @@ public sealed class S3Catalog
     /// <summary>An ID is part of object names. With other characters, it could name the objects of another bucket.</summary>
     private static bool IsValidBucketId(string id) => id.Length > 0 && id.All(char.IsAsciiLetterOrDigit);
 
-    /// <inheritdoc cref="BucketStore.OnBehalfOf"/>
-    internal S3Catalog OnBehalfOf(ICredential? requester)
+    /// <inheritdoc cref="BucketStore.WithConditions"/>
+    internal S3Catalog WithConditions(IReadOnlyList<CommitCondition> conditions)
     {
         S3Catalog catalog = (S3Catalog)MemberwiseClone();
-        catalog._requester = requester;
+        catalog._conditions = conditions;
         return catalog;
     }
 
@@ -453,32 +452,17 @@ public sealed class S3Catalog
                 return result;
             }
 
-            await RequireRequesterAsync(transaction, token);
+            foreach (CommitCondition condition in _conditions)
+            {
+                await condition.RequireAsync(this, transaction, token);
+            }
+
             await BucketConfigQuota.ApplyAsync(transaction, _pool, token);
             bool isCommitted = await _writer.TryCommitAsync(transaction, token);
             if (isCommitted)
             {
                 return result;
             }
-        }
-    }
-
-    /// <summary>A transaction can wait and be repeated for many seconds, and must not outlast a revocation.</summary>
-    private async Task RequireRequesterAsync(CatalogTransaction transaction, CancellationToken token)
-    {
-        if (_requester is null)
-        {
-            return;
-        }
-
-        S3CatalogView view = await GetViewAsync();
-        await _requester.RequireValidAsync(view, token);
-
-        // From here on, a revocation makes the commit fail.
-        bool isPinned = await _requester.Sources.TryPinAsync(transaction, view, token);
-        if (!isPinned)
-        {
-            throw new S3Exception(S3Error.ServiceUnavailable, "The caller's credentials changed during the request.");
         }
     }
 
