@@ -1,11 +1,15 @@
 using System.Security.Cryptography;
+using Cairn.Admin;
+using Cairn.Admin.Volumes;
 using Cairn.Backups.Archives;
+using Cairn.Backups.Recovery;
 using Cairn.BackupService;
 using Cairn.Buckets;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Control;
 using Cairn.Maps.Auth;
+using Cairn.Transfer;
 
 namespace Cairn.Backups.Tests;
 
@@ -66,6 +70,7 @@ public sealed class BucketRecoveryTests
         );
 
         await AssertThatRemovalsAreNotUndoneAsync(fresh, restored.Store, recover);
+        await AssertThatALockoutEndsAPlanAsync(target, keyFile);
     }
 
     [Fact]
@@ -199,6 +204,24 @@ public sealed class BucketRecoveryTests
         Assert.Empty(await store.Catalog.ListKeysAsync(default).ToListAsync());
         Assert.Empty(await store.Identities.Providers.ListAsync(after: "", default).ToListAsync());
         Assert.Empty(await store.Identities.Roles.ListAsync(after: "", default).ToListAsync());
+    }
+
+    private static async Task AssertThatALockoutEndsAPlanAsync(string target, string keyFile)
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
+        await BucketFixture.SetUpS3Async(cluster);
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
+        BackupLocation location = new(target) { Key = await File.ReadAllBytesAsync(keyFile) };
+        using ClusterRecovery recovery = await admin.Backups.PlanRecoveryAsync(location, new());
+
+        await cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
+        IReadOnlyList<RecoveryStep> steps = await recovery.RunAsync(new TransferCounter(), default);
+
+        RecoveryStep provider = Assert.Single(steps, static step => step.Kind == RecoveryKind.Provider);
+        ErrorAssert.Mentions(provider.Note, "locked out");
+        await using CairnClient client = await cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(client, new(), default);
+        Assert.Empty(await store.Catalog.ListKeysAsync(default).ToListAsync());
     }
 
     /// <summary>Returns the ID in the output of 'cairn backup create'.</summary>

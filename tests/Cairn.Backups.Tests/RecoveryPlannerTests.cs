@@ -10,7 +10,36 @@ public sealed class RecoveryPlannerTests : IDisposable
 
     private static readonly Guid LostCluster = Guid.NewGuid();
 
+    /// <summary>What can happen to the three credentials of a description, and how many remain trustworthy.</summary>
+    private static readonly Dictionary<string, (int Remaining, Action<ClusterDescription> Apply)> Changes = new()
+    {
+        ["nothing"] = (3, static _ => { }),
+        ["provider restored"] = (3, static later => later.S3.Providers[0].Id = "new"),
+        ["key removed"] = (2, static later => later.S3.Users[0].AccessKeys.Clear()),
+        ["key disabled"] = (2, static later => later.S3.Users[0].AccessKeys[0].Settings = new() { IsInactive = true }),
+        ["secret replaced"] = (2, static later => later.S3.Users[0].AccessKeys[0].Secret = "new"),
+        ["user suspended"] = (2, static later => later.S3.Users[0].Settings.IsSuspended = true),
+        ["user removed"] = (2, static later => later.S3.Users.Clear()),
+        ["provider removed"] = (2, static later => later.S3.Providers.Clear()),
+        ["provider's keys replaced"] = (2, static later => later.S3.Providers[0].Keys = "new"),
+        ["role's trust changed"] = (2, static later => later.S3.Roles[0].Settings.TrustPolicy = "new"),
+        ["lockout"] = (0, static later => later.S3LockoutId = 7),
+        ["no policy for buckets"] = (0, static later => later.S3 = null),
+    };
+
     private readonly BackupRepository _repository = new(new UnreliableStore(), new BackupObjectCodec(null));
+
+    public static TheoryData<string, bool, int> LaterChanges()
+    {
+        TheoryData<string, bool, int> cases = [];
+        foreach ((string change, (int remaining, _)) in Changes)
+        {
+            cases.Add(change, false, remaining);
+            cases.Add(change, true, remaining);
+        }
+
+        return cases;
+    }
 
     public void Dispose() => _repository.Dispose();
 
@@ -103,21 +132,37 @@ public sealed class RecoveryPlannerTests : IDisposable
     }
 
     [Theory]
-    [InlineData(1, true)]
-    [InlineData(2, false)]
-    public async Task A_recovery_of_an_earlier_time_respects_a_later_lockout_in_the_lost_cluster(
-        ulong laterLockoutId,
-        bool restoresCredentials
+    [MemberData(nameof(LaterChanges))]
+    public async Task An_earlier_description_yields_only_the_credentials_that_a_later_one_confirms(
+        string change,
+        bool isSuccessor,
+        int expected
     )
     {
+        Guid laterCluster = isSuccessor ? Guid.NewGuid() : LostCluster;
         await CreateAsync(ChainId, day: 1);
-        await DescribeAsync(DescribeCredentials(lockoutId: 1), day: 2);
-        await DescribeAsync(new ClusterDescription { S3 = new() { LockoutId = laterLockoutId } }, day: 4);
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 2);
+        await CreateAsync(ChainId, day: 4, laterCluster);
+        ClusterDescription later = DescribeCredentials(lockoutId: 0);
+        later.Target = "renamed";
+        Changes[change].Apply(later);
+        await _repository.GetDescriptions(laterCluster).AddIfChangedAsync(later, GetTime(day: 4), default);
 
-        RecoveryOptions options = new() { At = GetTime(day: 3) };
+        RecoveryOptions options = isSuccessor ? new() { Cluster = LostCluster } : new() { At = GetTime(day: 3) };
         IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(options, Guid.NewGuid(), lockoutId: 0);
 
-        Assert.Equal(restoresCredentials ? 3 : 0, CountCredentials(steps));
+        Assert.Equal(expected, CountCredentials(steps));
+    }
+
+    [Fact]
+    public async Task A_description_without_buckets_still_shows_a_lockout()
+    {
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(new ClusterDescription { S3LockoutId = 7 }, day: 2);
+
+        var source = await RecoverySource.ReadAsync(_repository, "/target", new(), Guid.NewGuid(), _ => { }, default);
+
+        Assert.True(source.Lockouts.HasLockoutSince(new LockoutState(LostCluster, LockoutId: 0, GetTime(day: 1))));
     }
 
     [Fact]
@@ -147,7 +192,7 @@ public sealed class RecoveryPlannerTests : IDisposable
             Providers = { new ProviderRecord { Name = "id.example.com" } },
             Roles = { new RoleDescription { Settings = new() { Name = "backdoor" } } },
         };
-        return new ClusterDescription { S3 = s3 };
+        return new ClusterDescription { S3 = s3, S3LockoutId = lockoutId };
     }
 
     private static int CountCredentials(IReadOnlyList<RecoveryStep> steps)
@@ -163,11 +208,11 @@ public sealed class RecoveryPlannerTests : IDisposable
 
     private static DateTimeOffset GetTime(int day) => DateTimeOffset.UnixEpoch.AddDays(day);
 
-    private async Task CreateAsync(string chainId, int day)
+    private async Task CreateAsync(string chainId, int day, Guid? cluster = null)
     {
         StartRecord start = new()
         {
-            Cluster = $"{LostCluster}",
+            Cluster = $"{cluster ?? LostCluster}",
             Pool = "vms",
             Volume = "db",
             CreatedUnixMs = GetTime(day).ToUnixTimeMilliseconds(),

@@ -30,6 +30,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>The lockouts that the target knows of.</summary>
     public LockoutHistory Lockouts { get; init; } = LockoutHistory.Empty;
 
+    /// <summary>What must still hold when a user, a role or a provider is created.</summary>
+    public IReadOnlyList<CommitCondition> Conditions { get; init; } = [];
+
     /// <inheritdoc cref="BucketRestore.OnLost"/>
     public Action<string>? OnLost { get; init; }
 
@@ -79,7 +82,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
 
         SecretSealer seal = await _s3.GetSealerAsync(token);
         UserRecord restored = await _s3.RunWithLatestMapAsync(
-            store => store.Users.ImportAsync(user, seal, token),
+            store => store.WithConditions(Conditions).Users.ImportAsync(user, seal, token),
             token
         );
         if (!restored.IsSuspended || user.Settings.IsSuspended)
@@ -94,7 +97,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Creates a stored policy, a group, an identity provider or a role.</summary>
     public Task RestoreIdentityAsync(RecoveryStep step, CancellationToken token)
     {
-        return _s3.RunWithLatestMapAsync(CreateAsync, token);
+        return _s3.RunWithLatestMapAsync(store => CreateAsync(store.WithConditions(Conditions)), token);
 
         async Task<IMessage> CreateAsync(BucketStore store) =>
             step.Identity switch

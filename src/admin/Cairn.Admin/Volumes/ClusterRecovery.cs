@@ -4,6 +4,7 @@ using Cairn.Backups;
 using Cairn.Backups.Archives;
 using Cairn.Backups.Records;
 using Cairn.Backups.Recovery;
+using Cairn.Buckets.Catalog;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -47,6 +48,9 @@ public sealed class ClusterRecovery : IDisposable
 
     /// <summary>The plan. Nothing has been changed until it is run.</summary>
     public IReadOnlyList<RecoveryStep> Steps { get; private init; } = [];
+
+    /// <summary>The last lockout of this cluster's S3 gateways that the plan knows of.</summary>
+    private ulong PlannedLockoutId { get; init; }
 
     /// <summary>Carries out the plan.</summary>
     /// <param name="count">Receives the bytes that have been restored.</param>
@@ -106,6 +110,7 @@ public sealed class ClusterRecovery : IDisposable
             contents = contents with { S3 = await new BucketRestorer(monitors).ListContentsAsync(token) };
             return new ClusterRecovery(monitors, location, repository, options, source)
             {
+                PlannedLockoutId = contents.S3LockoutId,
                 Steps = new RecoveryPlanner(source, contents, options)
                 {
                     IsTargetEncrypted = repository.IsEncrypted,
@@ -231,9 +236,9 @@ public sealed class ClusterRecovery : IDisposable
                 await new BucketRestorer(_monitors).SetUpAsync(_description?.S3?.DataPool ?? "", token);
                 return null;
             case RecoveryKind.User:
-                return await new BucketRestorer(_monitors).RestoreUserAsync(_repository, step.User!, token);
+                return await CreateIdentityRestorer().RestoreUserAsync(_repository, step.User!, token);
             case RecoveryKind.S3Policy or RecoveryKind.Group or RecoveryKind.Provider or RecoveryKind.Role:
-                await new BucketRestorer(_monitors).RestoreIdentityAsync(step, token);
+                await CreateIdentityRestorer().RestoreIdentityAsync(step, token);
                 return null;
             case RecoveryKind.Bucket:
                 return await RestoreBucketAsync(step, steps, count, token);
@@ -274,6 +279,10 @@ public sealed class ClusterRecovery : IDisposable
         );
         return string.Join("; ", notes.Prepend(step.Note).Where(static note => note != ""));
     }
+
+    /// <summary>Identities are restored after the volumes, which can be hours after the plan has trusted them.</summary>
+    private BucketRestorer CreateIdentityRestorer() =>
+        new(_monitors) { Conditions = [new NoLockoutCondition(PlannedLockoutId)] };
 
     private VolumeRestorer CreateRestorer(RecoveryStep[] steps)
     {

@@ -3,6 +3,7 @@ using Cairn.Backups.Archives;
 using Cairn.Backups.Verification;
 using Cairn.Buckets.Records;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 
 namespace Cairn.Backups.Recovery;
 
@@ -148,6 +149,7 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
             Target = name,
             DutyCycle = target.DutyCycle,
             VerifyPeriodMs = CheckScheduler.GetPeriodMs(target),
+            S3LockoutId = ServiceKeyOwner.S3.FindTrust(map)?.LockoutId ?? 0,
         };
 
         IEnumerable<Pool> pools = map.Pools.Values.Where(static pool => !pool.Name.StartsWith('.'));

@@ -8,8 +8,10 @@ namespace Cairn.Backups.Recovery;
 /// <summary>A description, with its cluster and the time when it was written.</summary>
 internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written)
 {
-    /// <returns>Null if the description does not cover S3.</returns>
-    public LockoutState? GetLockoutState() =>
+    public LockoutState LastLockout => new(Cluster, Content.S3LockoutId, Written);
+
+    /// <summary>The last lockout before its S3 credentials were read, or null if it has none.</summary>
+    public LockoutState? LockoutBeforeCredentials =>
         Content.S3 is null ? null : new LockoutState(Cluster, Content.S3.LockoutId, Written);
 
     /// <summary>Returns whether what it says about a backup's volume or bucket was found out after that backup.</summary>

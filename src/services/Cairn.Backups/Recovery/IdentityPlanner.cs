@@ -6,15 +6,26 @@ namespace Cairn.Backups.Recovery;
 
 /// <summary>Decides which stored policies, groups, identity providers and roles a recovery restores. It does no I/O.</summary>
 /// <param name="cluster">Null if S3 has not been set up.</param>
-internal sealed class IdentityPlanner(S3Description description, S3Contents? cluster)
+internal sealed class IdentityPlanner(S3Description description, LaterCredentials later, S3Contents? cluster)
 {
-    /// <summary>Returns the description of a user without its access keys.</summary>
-    public static UserDescription RemoveAccessKeys(UserDescription original)
+    /// <summary>Returns the description of a user with only those access keys that are trusted.</summary>
+    public static UserDescription FilterAccessKeys(UserDescription original, Func<KeyDescription, bool> isTrusted)
     {
         UserDescription user = original.Clone();
-        user.OmittedKeys.Add(CatalogTransfer.ListKeys(original).Select(static key => key.Name));
         user.Keys.Clear();
         user.AccessKeys.Clear();
+        foreach (KeyDescription key in CatalogTransfer.ListKeys(original))
+        {
+            if (isTrusted(key))
+            {
+                user.AccessKeys.Add(key);
+            }
+            else
+            {
+                user.OmittedKeys.Add(key.Name);
+            }
+        }
+
         return user;
     }
 
@@ -48,8 +59,7 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
 
     private RecoveryStep SkipIfDistrusted(RecoveryStep step, string? distrust)
     {
-        bool wasRemoved = cluster?.Removed.Contains((step.Kind, step.Name)) == true;
-        string? reason = wasRemoved ? "it has been removed from this cluster" : distrust;
+        string? reason = distrust ?? FindRevocation(step);
         if (reason is null || step.State != RecoveryState.Planned)
         {
             return step;
@@ -60,6 +70,20 @@ internal sealed class IdentityPlanner(S3Description description, S3Contents? clu
             State = RecoveryState.Skipped,
             Note = $"{reason}; create it again by hand",
         };
+    }
+
+    /// <summary>Returns why a provider or a role may have been revoked since its description, or null.</summary>
+    private string? FindRevocation(RecoveryStep step)
+    {
+        if (cluster?.Removed.Contains((step.Kind, step.Name)) == true)
+        {
+            return "it has been removed from this cluster";
+        }
+
+        bool isConfirmed = step.Identity is ProviderRecord provider
+            ? later.Confirm(provider)
+            : later.Confirm(((RoleDescription)step.Identity!).Settings);
+        return isConfirmed ? null : "a later description lacks it or differs, so it may have been revoked";
     }
 
     private IEnumerable<RecoveryStep> Plan(

@@ -14,7 +14,7 @@ internal sealed record LockoutHistory(IReadOnlyList<LockoutState> States)
     /// <param name="backedUp">The state of its cluster at the time of its backup.</param>
     public bool HasLockoutSince(LockoutState backedUp)
     {
-        foreach (LockoutState later in States.Where(state => state.Time > backedUp.Time))
+        foreach (LockoutState later in States.Where(state => state.Time >= backedUp.Time))
         {
             // Another cluster may already have had the same credentials and buckets at any of its lockouts.
             ulong harmlessId = later.Cluster == backedUp.Cluster ? backedUp.LockoutId : 0;

@@ -393,7 +393,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
                 user.Settings is not null && (restoresAll || owners.Contains(user.Settings.Name))
             ),
         ];
-        IdentityPlanner planner = new(s3, cluster.S3);
+        IdentityPlanner planner = new(s3, source.LaterStates, cluster.S3);
         IEnumerable<RecoveryStep> identities = restoresAll ? planner.PlanAll(FindDistrust()) : planner.PlanFor(users);
         return [setup, .. identities, .. users.Select(PlanUser)];
     }
@@ -405,7 +405,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     /// <summary>Whether a description may have credentials that a thief has added or read, and a lockout has revoked.</summary>
     private bool PredatesLockout()
     {
-        LockoutState? described = source.Description?.GetLockoutState();
+        LockoutState? described = source.Description?.LockoutBeforeCredentials;
         LockoutHistory lockouts = source.Lockouts.WithDestination(source.Destination, cluster.S3LockoutId);
         return described is not null && lockouts.HasLockoutSince(described.Value);
     }
@@ -421,14 +421,14 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         return PredatesLockout() ? "it may predate a lockout, so a thief could have added it" : null;
     }
 
-    private RecoveryStep PlanUser(UserDescription user)
+    private RecoveryStep PlanUser(UserDescription described)
     {
-        string name = user.Settings.Name;
+        string name = described.Settings.Name;
         bool wasRemoved = cluster.S3?.Removed.Contains((RecoveryKind.User, name)) == true;
-        if (wasRemoved || PredatesLockout())
-        {
-            user = IdentityPlanner.RemoveAccessKeys(user);
-        }
+        bool mayHaveKeys = !wasRemoved && !PredatesLockout();
+        UserDescription user = IdentityPlanner.FilterAccessKeys(described, key =>
+            mayHaveKeys && source.LaterStates.Confirm(described.Settings, key)
+        );
 
         UserRecord? existing = cluster.S3?.Users.GetValueOrDefault(name);
         int lackingKeys = CatalogTransfer.ListKeys(user).Count(key => existing?.AccessKeys.Contains(key.Name) == false);
@@ -444,8 +444,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         string missingKeys =
-            $"{user.OmittedKeys.Count} access key(s) are unusable or revoked, or were not stored because the target "
-            + $"is not encrypted; run 'cairn s3 key create {name}'";
+            $"{user.OmittedKeys.Count} access key(s) are unusable, may have been revoked, or were not stored because "
+            + $"the target is not encrypted; run 'cairn s3 key create {name}'";
         return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Planned)
         {
             User = user,

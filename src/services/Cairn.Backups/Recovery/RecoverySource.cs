@@ -23,6 +23,9 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     /// <summary>What the newest description of each cluster shows, regardless of the time that is restored.</summary>
     public LockoutHistory Lockouts { get; private init; } = LockoutHistory.Empty;
 
+    /// <summary>What has become of the description's S3 credentials.</summary>
+    public LaterCredentials LaterStates { get; private init; } = new([]);
+
     /// <summary>Reads the list of backups and the description.</summary>
     /// <param name="destination">The ID of the cluster that is being recovered into.</param>
     /// <exception cref="BackupException">The target has no backups of the cluster, or it is not clear which is meant.</exception>
@@ -69,11 +72,15 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             NotifyOfOmissions(earlier, chosen!.Content, notify);
         }
 
+        // The present state of the destination replaces its description.
+        var later = newest.Where(found => found.Cluster != destination && found.Written > chosen?.Written);
+
         IEnumerable<string> unlisted = chosen?.Content.Names.Keys.Except(chains.Keys) ?? [];
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            Lockouts = new([.. newest.Select(static found => found.GetLockoutState()).OfType<LockoutState>()]),
+            Lockouts = new([.. newest.Select(static found => found.LastLockout)]),
+            LaterStates = new(later.Select(static found => found.Content.S3)),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
         };
@@ -157,7 +164,7 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         {
             notify(
                 $"the earlier cluster {earlier.Cluster} also had {PrintableText.Sanitize(string.Join(", ", omitted))}; "
-                    + $"to restore them, repeat the command with --cluster {earlier.Cluster}"
+                    + $"to restore them, without S3 credentials, repeat the command with --cluster {earlier.Cluster}"
             );
         }
     }

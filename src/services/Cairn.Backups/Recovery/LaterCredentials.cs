@@ -1,0 +1,55 @@
+using Cairn.Buckets.Export;
+using Cairn.Buckets.Records;
+
+namespace Cairn.Backups.Recovery;
+
+/// <summary>
+/// The credentials in the descriptions that are later than the one being restored. There are many ways to revoke a
+/// credential, and none needs to be recognized: it is trusted only if every later description still has it unchanged.
+/// </summary>
+internal sealed class LaterCredentials
+{
+    private readonly State[] _states;
+
+    /// <param name="descriptions">Null stands for a description without S3, which confirms nothing.</param>
+    public LaterCredentials(IEnumerable<S3Description?> descriptions)
+    {
+        _states = [.. descriptions.Select(static description => new State(description ?? new S3Description()))];
+    }
+
+    public bool Confirm(UserRecord user, KeyDescription key) =>
+        _states.All(state => state.Users[user.Name].Any(later => HasKey(later, key, user.IsSuspended)));
+
+    public bool Confirm(ProviderRecord provider) =>
+        _states.All(state => state.Providers[provider.Name].Select(Normalize).Contains(Normalize(provider)));
+
+    public bool Confirm(RoleRecord role) => _states.All(state => state.Roles[role.Name].Contains(role));
+
+    private static bool HasKey(UserDescription later, KeyDescription key, bool wasSuspended)
+    {
+        bool isNewlySuspended = later.Settings.IsSuspended && !wasSuspended;
+        return !isNewlySuspended && CatalogTransfer.ListKeys(later).Contains(key);
+    }
+
+    /// <summary>Clears the fields that a restore sets anew.</summary>
+    private static ProviderRecord Normalize(ProviderRecord provider) =>
+        new(provider)
+        {
+            Id = "",
+            LockoutId = 0,
+            Iam = null,
+        };
+
+    /// <summary>One description, indexed by name.</summary>
+    private sealed class State(S3Description description)
+    {
+        public ILookup<string?, UserDescription> Users { get; } =
+            description.Users.ToLookup(static user => user.Settings?.Name);
+
+        public ILookup<string, ProviderRecord> Providers { get; } =
+            description.Providers.ToLookup(static provider => provider.Name);
+
+        public ILookup<string?, RoleRecord> Roles { get; } =
+            description.Roles.ToLookup(static role => role.Settings?.Name, static role => role.Settings);
+    }
+}
