@@ -19,6 +19,8 @@ public sealed class RecoveryPlannerTests : IDisposable
         ["key disabled"] = (2, static later => later.S3.Users[0].AccessKeys[0].Settings = new() { IsInactive = true }),
         ["secret replaced"] = (2, static later => later.S3.Users[0].AccessKeys[0].Secret = "new"),
         ["user suspended"] = (2, static later => later.S3.Users[0].Settings.IsSuspended = true),
+        ["user's rights changed"] = (2, static later => later.S3.Users[0].Rights = "new"),
+        ["role's rights changed"] = (2, static later => later.S3.Roles[0].Rights = "new"),
         ["user removed"] = (2, static later => later.S3.Users.Clear()),
         ["provider removed"] = (2, static later => later.S3.Providers.Clear()),
         ["provider's keys replaced"] = (2, static later => later.S3.Providers[0].Keys = "new"),
@@ -150,6 +152,26 @@ public sealed class RecoveryPlannerTests : IDisposable
 
         RecoveryOptions options = isSuccessor ? new() { Cluster = LostCluster } : new() { At = GetTime(day: 3) };
         IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(options, Guid.NewGuid(), lockoutId: 0);
+
+        Assert.Equal(expected, CountCredentials(steps));
+    }
+
+    [Theory]
+    [InlineData(true, 0)]
+    [InlineData(false, 3)]
+    public async Task A_later_description_of_the_destination_counts_only_against_its_own_past(
+        bool isSameCluster,
+        int expected
+    )
+    {
+        Guid destination = isSameCluster ? LostCluster : Guid.NewGuid();
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 2);
+        await CreateAsync(ChainId, day: 4, destination);
+        ClusterDescription empty = new() { S3 = new() };
+        await _repository.GetDescriptions(destination).AddIfChangedAsync(empty, GetTime(day: 4), default);
+
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new() { At = GetTime(day: 3) }, destination, 0);
 
         Assert.Equal(expected, CountCredentials(steps));
     }

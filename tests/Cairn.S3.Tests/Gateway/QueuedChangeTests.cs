@@ -69,7 +69,7 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
         using AmazonS3Client thief = S3.Gateways[0].Connect(new BasicAWSCredentials(id, (string)key["secret_key"]!));
 
         Task[] changes = [.. Enumerable.Range(0, Requests).Select(number => TagBucketAsync(thief, $"{number}"))];
-        await await Task.WhenAny(changes);
+        Assert.True(await Task.WhenEach(changes).AnyAsync(static change => change.IsCompletedSuccessfully));
         await store.Users.RemoveKeyAsync("alice", id, default);
         BucketRecord afterRemoval = (await OpenBucketAsync(cluster, new())).Record;
 
@@ -93,11 +93,26 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
                 .Range(1, Requests)
                 .Select(number => SendAsync("PUT", "?policy", new StringContent(policy + new string(' ', number)))),
         ];
-        Assert.Equal("OK", await await Task.WhenAny(changes));
+        Assert.True(await Task.WhenEach(changes).AnyAsync(static change => change.Result == "OK"));
         await bucket.Store.Catalog.UpdateBucketAsync(bucket.Record, static b => b.Documents.Remove("policy"), default);
         await Task.WhenAll(changes);
 
         Assert.DoesNotContain("policy", (await OpenBucketAsync(cluster, new())).Record.Documents.Keys);
+    }
+
+    [Fact]
+    public async Task A_change_to_a_bucket_is_refused_if_its_owner_has_been_suspended_meanwhile()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        BucketStore store = await BucketStore.OpenAsync(cluster, new(), default);
+        await store.Users.CreateAsync(new() { Name = Name, MaxBuckets = 1 }, key: null, reuseName: false, default);
+        BucketRecord bucket = await store.CreateAsync(new() { Name = $"{Name}-2", Owner = Name }, default);
+        BucketStore allowed = store.WithConditions(new BucketAccessCondition(bucket, static _ => { }));
+
+        await store.Users.UpdateAsync(Name, static user => user.IsSuspended = true, default);
+
+        S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => allowed.RemoveAsync(bucket, default));
+        Assert.Equal(S3Error.UserSuspended, refusal.Error);
     }
 
     private Task<PutBucketTaggingResponse> TagBucketAsync(AmazonS3Client client, string value) =>

@@ -82,7 +82,7 @@ internal sealed class IdentityPlanner(S3Description description, LaterCredential
 
         bool isConfirmed = step.Identity is ProviderRecord provider
             ? later.Confirm(provider)
-            : later.Confirm(((RoleDescription)step.Identity!).Settings);
+            : later.Confirm((RoleDescription)step.Identity!);
         return isConfirmed ? null : "a later description lacks it or differs, so it may have been revoked";
     }
 

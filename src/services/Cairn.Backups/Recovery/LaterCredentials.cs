@@ -5,7 +5,8 @@ namespace Cairn.Backups.Recovery;
 
 /// <summary>
 /// The credentials in the descriptions that are later than the one being restored. There are many ways to revoke a
-/// credential, and none needs to be recognized: it is trusted only if every later description still has it unchanged.
+/// credential, and none needs to be recognized: it is trusted only if every later description still has it, with the
+/// same rights.
 /// </summary>
 internal sealed class LaterCredentials
 {
@@ -17,18 +18,19 @@ internal sealed class LaterCredentials
         _states = [.. descriptions.Select(static description => new State(description ?? new S3Description()))];
     }
 
-    public bool Confirm(UserRecord user, KeyDescription key) =>
-        _states.All(state => state.Users[user.Name].Any(later => HasKey(later, key, user.IsSuspended)));
+    public bool Confirm(UserDescription user, KeyDescription key) =>
+        _states.All(state => state.Users[user.Settings.Name].Any(later => HasKept(later, user, key)));
 
     public bool Confirm(ProviderRecord provider) =>
         _states.All(state => state.Providers[provider.Name].Select(Normalize).Contains(Normalize(provider)));
 
-    public bool Confirm(RoleRecord role) => _states.All(state => state.Roles[role.Name].Contains(role));
+    public bool Confirm(RoleDescription role) => _states.All(state => state.Roles[role.Settings.Name].Contains(role));
 
-    private static bool HasKey(UserDescription later, KeyDescription key, bool wasSuspended)
+    private static bool HasKept(UserDescription later, UserDescription earlier, KeyDescription key)
     {
-        bool isNewlySuspended = later.Settings.IsSuspended && !wasSuspended;
-        return !isNewlySuspended && CatalogTransfer.ListKeys(later).Contains(key);
+        bool isNewlySuspended = later.Settings.IsSuspended && !earlier.Settings.IsSuspended;
+        bool hasSameRights = later.Rights == earlier.Rights && !isNewlySuspended;
+        return hasSameRights && CatalogTransfer.ListKeys(later).Contains(key);
     }
 
     /// <summary>Clears the fields that a restore sets anew.</summary>
@@ -49,7 +51,7 @@ internal sealed class LaterCredentials
         public ILookup<string, ProviderRecord> Providers { get; } =
             description.Providers.ToLookup(static provider => provider.Name);
 
-        public ILookup<string?, RoleRecord> Roles { get; } =
-            description.Roles.ToLookup(static role => role.Settings?.Name, static role => role.Settings);
+        public ILookup<string?, RoleDescription> Roles { get; } =
+            description.Roles.ToLookup(static role => role.Settings?.Name);
     }
 }

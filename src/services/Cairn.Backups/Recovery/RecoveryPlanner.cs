@@ -427,7 +427,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         bool wasRemoved = cluster.S3?.Removed.Contains((RecoveryKind.User, name)) == true;
         bool mayHaveKeys = !wasRemoved && !PredatesLockout();
         UserDescription user = IdentityPlanner.FilterAccessKeys(described, key =>
-            mayHaveKeys && source.LaterStates.Confirm(described.Settings, key)
+            mayHaveKeys && source.LaterStates.Confirm(described, key)
         );
 
         UserRecord? existing = cluster.S3?.Users.GetValueOrDefault(name);

@@ -72,8 +72,10 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             NotifyOfOmissions(earlier, chosen!.Content, notify);
         }
 
-        // The present state of the destination replaces its description.
-        var later = newest.Where(found => found.Cluster != destination && found.Written > chosen?.Written);
+        // A destination that takes the place of another cluster may only not have received its credentials yet.
+        var later = newest
+            .Where(found => found.Written > chosen?.Written)
+            .Where(found => found.Cluster != destination || chosen!.Cluster == destination);
 
         IEnumerable<string> unlisted = chosen?.Content.Names.Keys.Except(chains.Keys) ?? [];
         return new RecoverySource(url, points, chosen)

@@ -56,6 +56,12 @@ public sealed class BucketAccessCondition(BucketRecord authorized, Action<Bucket
             throw new S3Exception(S3Error.AccessDenied, "The bucket was suspended during the request.");
         }
 
+        UserRecord? owner = await transaction.GetAsync<UserRecord>(S3Catalog.Users + current.Owner);
+        if (owner is { IsSuspended: true })
+        {
+            throw new S3Exception(S3Error.UserSuspended, "The owner of the bucket is suspended.");
+        }
+
         if (!WriteSettings.AreEqual(authorized, current))
         {
             authorize(current);
