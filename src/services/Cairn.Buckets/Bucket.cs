@@ -302,6 +302,18 @@ public sealed class Bucket
         Volatile.Write(ref _validatedAt, startedAt);
     }
 
+    /// <summary>
+    /// Returns the result of a read for a client, provided that the client still has its rights. A client can delay its own
+    /// reads, and would otherwise get what was written after it has lost them.
+    /// </summary>
+    /// <exception cref="S3Exception">The credential or the configuration of the bucket has changed.</exception>
+    public async ValueTask<T> ConfirmAsync<T>(Task<T> read, CancellationToken token)
+    {
+        T result = await read;
+        await RevalidateIfStaleAsync(token);
+        return result;
+    }
+
     /// <summary>Applies the quotas before any data is received.</summary>
     /// <returns>The greatest length that the upload can have.</returns>
     public async Task<long> LimitLengthAsync(string key, long minLength, long maxLength, CancellationToken token)

@@ -18,7 +18,8 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
     [InlineData("delete")]
     [InlineData("modify")]
     [InlineData("abort")]
-    public async Task A_change_to_an_object_is_refused_if_its_key_is_removed_while_it_waits(string kind)
+    [InlineData("read")]
+    public async Task A_request_for_an_object_is_refused_if_its_key_is_removed_while_it_waits(string kind)
     {
         await PutAsync(Key, "text");
         string uploadId = (await Client.InitiateMultipartUploadAsync(Name, Key)).UploadId;
@@ -44,6 +45,7 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
                 static version => version!.Tags.Add(new Pair()),
                 default
             ),
+            "read" => bucket.ConfirmAsync(bucket.FindAsync(Key, versionId: null, default), default).AsTask(),
             _ => bucket.Uploads.AbortAsync(Key, uploadId, default),
         };
 
@@ -98,6 +100,33 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
         await Task.WhenAll(changes);
 
         Assert.DoesNotContain("policy", (await OpenBucketAsync(cluster, new())).Record.Documents.Keys);
+    }
+
+    [Fact]
+    public async Task No_public_ACL_commits_after_such_ACLs_have_been_blocked()
+    {
+        const string Block =
+            "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        await AllowAnyoneAsync();
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        S3Catalog catalog = bucket.Store.Catalog;
+        await catalog.UpdateBucketAsync(bucket.Record, static b => b.Documents.Remove("ownershipControls"), default);
+
+        // The requests alternate, so that each has something to commit.
+        string[] acls = ["x-amz-acl: public-read", "x-amz-acl: public-read-write"];
+        Task<string>[] changes = [.. Enumerable.Range(0, 24).Select(i => SendAsync("PUT", "?acl", null, acls[i % 2]))];
+        Assert.True(await Task.WhenEach(changes).AnyAsync(static change => change.Result == "OK"));
+        BucketRecord repaired = await catalog.UpdateBucketAsync(bucket.Record, Repair, default);
+        await Task.WhenAll(changes);
+
+        Assert.Equal(repaired, (await OpenBucketAsync(cluster, new())).Record);
+
+        static void Repair(BucketRecord record)
+        {
+            record.Documents["publicAccessBlock"] = Block;
+            record.Grants.Clear();
+        }
     }
 
     [Fact]

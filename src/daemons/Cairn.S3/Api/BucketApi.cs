@@ -107,6 +107,8 @@ internal static class BucketApi
         List<Pair> grants = await AttributeApi.ReadAclAsync(call, call.Config.Record.Owner);
         await UpdateAsync(call, bucket =>
         {
+            // Public ACLs may have been blocked since the request began.
+            S3Authorizer.RequireAclNotBlocked(new BucketConfig(bucket), grants);
             bucket.Grants.Clear();
             bucket.Grants.Add(grants);
         });

@@ -48,7 +48,7 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         (Bucket bucket, BucketConfig config) = await call.OpenAsync(bucketName, "x-amz-source-expected-bucket-owner");
 
         // If nothing is found, AuthorizeObject throws an error that reveals only what the caller may know.
-        ObjectRecord? found = await bucket.FindAsync(key, versionId, call.Token);
+        ObjectRecord? found = await bucket.ConfirmAsync(bucket.FindAsync(key, versionId, call.Token), call.Token);
         ObjectRecord version = S3Authorizer.AuthorizeObject(call, config, key, versionId, found, action: "GetObject");
 
         // If the copy inherits tags, the caller must be allowed to read those too. No ACL permission grants that.

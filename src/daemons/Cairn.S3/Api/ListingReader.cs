@@ -12,7 +12,10 @@ internal static class ListingReader
     /// <summary>The time for which a listing keeps its memory reservation while one shard does not answer.</summary>
     private static readonly TimeSpan MaxShardDelay = TimeSpan.FromSeconds(1);
 
-    public static async Task<BucketListing> ReadAsync(S3Call call, ListingQuery query)
+    public static ValueTask<BucketListing> ReadAsync(S3Call call, ListingQuery query) =>
+        call.Bucket.ConfirmAsync(ReadPageAsync(call, query), call.Token);
+
+    private static async Task<BucketListing> ReadPageAsync(S3Call call, ListingQuery query)
     {
         await call.ReserveMemoryAsync();
 

@@ -108,13 +108,14 @@ internal static class MultipartApi
         await call.ReserveMemoryAsync();
 
         // One part more than the page can hold shows whether the listing continues.
-        List<PartRecord> parts = await call.Bucket.Uploads.ListPartsAsync(
+        Task<List<PartRecord>> read = call.Bucket.Uploads.ListPartsAsync(
             call.Key,
             template.Id,
             after,
             max + 1,
             call.Token
         );
+        List<PartRecord> parts = await call.Bucket.ConfirmAsync(read, call.Token);
         PartRecord[] page = [.. parts.Take(max)];
         call.Charge(parts.Count * WorkPrices.ListedEntry);
 
@@ -221,7 +222,8 @@ internal static class MultipartApi
         catch (S3Exception e) when (e.Error == NoSuchUpload)
         {
             // The client repeats the request if it has missed the response. The latest version is then its result.
-            ObjectRecord? latest = await call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
+            Task<ObjectRecord?> read = call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
+            ObjectRecord? latest = await call.Bucket.ConfirmAsync(read, call.Token);
             if (latest is not null && latest.UploadId == uploadId && latest.Etag == etag)
             {
                 // The earlier attempt may also have failed after its commit, because its data was lost meanwhile.

@@ -223,10 +223,10 @@ internal static class S3Authorizer
     }
 
     /// <summary>Refuses a public ACL if the bucket blocks such ACLs.</summary>
-    public static void RequireAclNotBlocked(S3Call call, List<Pair> grants)
+    /// <param name="config">Null if the request creates the bucket.</param>
+    public static void RequireAclNotBlocked(BucketConfig? config, List<Pair> grants)
     {
-        // There is no configuration yet if the request creates the bucket.
-        bool isBlocked = call.Config?.BlocksPublicAcls == true && grants.Any(AccessControlList.IsPublic);
+        bool isBlocked = config?.BlocksPublicAcls == true && grants.Any(AccessControlList.IsPublic);
         Require(!isBlocked, AccessDenied, "The bucket blocks public ACLs.");
     }
 

@@ -200,7 +200,7 @@ internal sealed class S3Call : IDisposable
     {
         string key = Key;
         string? versionId = VersionId;
-        ObjectRecord? version = await Bucket.FindAsync(key, versionId, Token);
+        ObjectRecord? version = await Bucket.ConfirmAsync(Bucket.FindAsync(key, versionId, Token), Token);
         return S3Authorizer.AuthorizeObject(this, Config, key, versionId, version, action);
     }
 

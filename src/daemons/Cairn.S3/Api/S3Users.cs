@@ -10,7 +10,7 @@ internal static class S3Users
     /// </summary>
     public static async Task<List<Pair>> ResolveGrantsAsync(S3Call call, List<Pair> grants)
     {
-        S3Authorizer.RequireAclNotBlocked(call, grants);
+        S3Authorizer.RequireAclNotBlocked(call.Config, grants);
 
         foreach (Pair grant in grants)
         {
