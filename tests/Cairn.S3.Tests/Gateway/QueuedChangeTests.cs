@@ -82,24 +82,15 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
     [Fact]
     public async Task A_public_policy_that_allows_its_own_replacement_stays_removed()
     {
-        const int Requests = 8;
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         await AllowAnyoneAsync();
-        Bucket bucket = await OpenBucketAsync(cluster, new());
-        string policy = bucket.Record.Documents["policy"];
+        string policy = (await OpenBucketAsync(cluster, new())).Record.Documents["policy"];
 
-        // Each request differs, so that it has something to commit.
-        Task<string>[] changes =
-        [
-            .. Enumerable
-                .Range(1, Requests)
-                .Select(number => SendAsync("PUT", "?policy", new StringContent(policy + new string(' ', number)))),
-        ];
-        Assert.True(await Task.WhenEach(changes).AnyAsync(static change => change.Result == "OK"));
-        await bucket.Store.Catalog.UpdateBucketAsync(bucket.Record, static b => b.Documents.Remove("policy"), default);
-        await Task.WhenAll(changes);
-
-        Assert.DoesNotContain("policy", (await OpenBucketAsync(cluster, new())).Record.Documents.Keys);
+        await AssertThatRepairLastsAsync(
+            cluster,
+            attack: () => SendAsync("PUT", "?policy", new StringContent(policy)),
+            repair: static record => record.Documents.Remove("policy")
+        );
     }
 
     [Fact]
@@ -108,25 +99,18 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
         const string Block =
             "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        await Client.DeleteBucketOwnershipControlsAsync(new() { BucketName = Name });
         await AllowAnyoneAsync();
-        Bucket bucket = await OpenBucketAsync(cluster, new());
-        S3Catalog catalog = bucket.Store.Catalog;
-        await catalog.UpdateBucketAsync(bucket.Record, static b => b.Documents.Remove("ownershipControls"), default);
 
-        // The requests alternate, so that each has something to commit.
-        string[] acls = ["x-amz-acl: public-read", "x-amz-acl: public-read-write"];
-        Task<string>[] changes = [.. Enumerable.Range(0, 24).Select(i => SendAsync("PUT", "?acl", null, acls[i % 2]))];
-        Assert.True(await Task.WhenEach(changes).AnyAsync(static change => change.Result == "OK"));
-        BucketRecord repaired = await catalog.UpdateBucketAsync(bucket.Record, Repair, default);
-        await Task.WhenAll(changes);
-
-        Assert.Equal(repaired, (await OpenBucketAsync(cluster, new())).Record);
-
-        static void Repair(BucketRecord record)
-        {
-            record.Documents["publicAccessBlock"] = Block;
-            record.Grants.Clear();
-        }
+        await AssertThatRepairLastsAsync(
+            cluster,
+            attack: () => SendAsync("PUT", "?acl", body: null, "x-amz-acl: public-read"),
+            repair: static record =>
+            {
+                record.Documents["publicAccessBlock"] = Block;
+                record.Grants.Clear();
+            }
+        );
     }
 
     [Fact]
@@ -142,6 +126,31 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
 
         S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => allowed.RemoveAsync(bucket, default));
         Assert.Equal(S3Error.UserSuspended, refusal.Error);
+    }
+
+    /// <summary>Changes the bucket while anonymous requests are in flight, and checks that none of them undoes that.</summary>
+    private async Task AssertThatRepairLastsAsync(
+        CairnClient cluster,
+        Func<Task<string>> attack,
+        Action<BucketRecord> repair
+    )
+    {
+        const int Connections = 16;
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        Assert.Equal("OK", await attack());
+
+        Task<BucketRecord> repairing = bucket.Store.Catalog.UpdateBucketAsync(bucket.Record, repair, default);
+        await Task.WhenAll(Enumerable.Range(0, Connections).Select(_ => AttackDuringRepairAsync()));
+
+        Assert.Equal(await repairing, (await OpenBucketAsync(cluster, new())).Record);
+
+        async Task AttackDuringRepairAsync()
+        {
+            while (!repairing.IsCompleted)
+            {
+                await attack();
+            }
+        }
     }
 
     private Task<PutBucketTaggingResponse> TagBucketAsync(AmazonS3Client client, string value) =>
