@@ -33,7 +33,7 @@ internal sealed class LaterCredentials
         return hasSameRights && CatalogTransfer.ListKeys(later).Contains(key);
     }
 
-    /// <summary>Clears the fields that a restore sets anew.</summary>
+    /// <summary>Clears the fields to which a restore gives new values.</summary>
     private static ProviderRecord Normalize(ProviderRecord provider) =>
         new(provider)
         {

@@ -109,11 +109,7 @@ internal sealed class BucketIndex(
                 continue;
             }
 
-            if (confirm is not null)
-            {
-                await confirm(token);
-            }
-
+            await ConfirmAsync(token);
             OperationResult? committed = await TryCommitAsync(shard, transaction);
             if (committed is not null)
             {
@@ -200,6 +196,8 @@ internal sealed class BucketIndex(
         transaction.EventEra = shard.Header.EventEra;
         return (shard, transaction);
     }
+
+    private Task ConfirmAsync(CancellationToken token) => confirm?.Invoke(token) ?? Task.CompletedTask;
 
     private Task<OperationResult?> TryUnsealAsync(IndexShard shard, CancellationToken token) =>
         map.TryAsync(shard.Id, shard.Change(static header => header.IsSealed = false), token);
