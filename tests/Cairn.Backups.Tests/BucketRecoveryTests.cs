@@ -47,7 +47,7 @@ public sealed class BucketRecoveryTests
         // Without a recovery key, the monitors refuse to store the key for SSE-S3.
         CliResult refused = await fresh.TryCairnAsync([.. recover, "--only", "s3://photos"]);
         ErrorAssert.Mentions(refused.Output, "failed: 1", "cairn encryption recovery-key create");
-        await CreateRecoveryKeyAsync(fresh);
+        await TestRecoveryKey.InstallAsync(fresh);
         await fresh.CairnAsync(recover);
         Assert.DoesNotContain("planned", await fresh.CairnAsync([.. recover, "--dry-run"]));
 
@@ -230,9 +230,6 @@ public sealed class BucketRecoveryTests
     private static ServiceClient Connect(InProcessCluster cluster, string entity) =>
         new(CairnClientOptions.FromFile(cluster.ConfPath, entity));
 
-    private static Task<string> CreateRecoveryKeyAsync(InProcessCluster cluster) =>
-        cluster.CairnAsync("encryption", "recovery-key", "create", $"{cluster.DataDirectory}/recovery.key");
-
     /// <summary>
     /// Creates a bucket with several versions. One needs two packs, and one is compressed and needs a key for SSE-S3.
     /// </summary>
@@ -240,7 +237,7 @@ public sealed class BucketRecoveryTests
     {
         await BucketFixture.SetUpS3Async(cluster);
         await cluster.CreatePoolAsync(BackupCatalog.PoolName);
-        await CreateRecoveryKeyAsync(cluster);
+        await TestRecoveryKey.InstallAsync(cluster);
         await using ServiceClient gateway = Connect(cluster, ClientCaps.S3Gateway);
         await gateway.Secrets.PutAsync(MasterKeyName, MasterKey);
 

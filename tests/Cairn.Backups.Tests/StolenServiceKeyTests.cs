@@ -208,7 +208,7 @@ public sealed class StolenServiceKeyTests : IAsyncLifetime
     [Fact]
     public async Task Only_an_administrator_can_store_a_secret_for_the_S3_gateway()
     {
-        await Cluster.CairnAsync("encryption", "recovery-key", "create", $"{Cluster.DataDirectory}/recovery.key");
+        await TestRecoveryKey.InstallAsync(Cluster);
         await Cluster.CairnAsync("auth", "add", ClientCaps.S3Gateway, "mon", "allow rx");
         await Cluster.CairnAsync("auth", "add", "client.writer", "mon", "allow rx", "osd", "allow rw pool=s3");
         await Cluster.CairnAsync("auth", "issue", ClientCaps.S3Gateway);

@@ -8,7 +8,7 @@ string version = ReleaseVersion.Text;
 Write(
     "cairn.1",
     CommandPage.Generate(
-        Cairn.Cli.Shell.CommandLine.CreateRootCommand(),
+        Cairn.Cli.Shell.CommandLine.Root,
         "cairn",
         1,
         version,

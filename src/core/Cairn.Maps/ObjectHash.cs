@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using System.Text;
 using Cairn.Common;
 
@@ -130,6 +131,8 @@ public static class ObjectHash
     public static uint GetPgNumMask(uint count) =>
         count <= 1 ? 0 : uint.MaxValue >> System.Numerics.BitOperations.LeadingZeroCount(count - 1);
 
+    // Inlining keeps the three words in registers.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static void Mix(ref uint a, ref uint b, ref uint c)
     {
         a = (a - b - c) ^ (c >> 13);

@@ -6,8 +6,6 @@ namespace Cairn.Cli.Tests.Shell;
 
 public sealed partial class CephAliasesTests
 {
-    private static readonly RootCommand Root = CommandLine.CreateRootCommand();
-
     [Theory]
     [InlineData("osd pool create data 64 64 replicated fast", "pool create data --pg-num 64 --rule fast")]
     [InlineData("osd pool create data --size 2", "pool create data --size 2")]
@@ -26,7 +24,7 @@ public sealed partial class CephAliasesTests
     {
         string[] translated = CephAliases.Translate(typed.Split(' '))!;
         Assert.Equal(expected, string.Join(' ', translated));
-        Assert.Empty(Root.Parse(translated).Errors);
+        Assert.Empty(CommandLine.Root.Parse(translated).Errors);
     }
 
     /// <summary>Ceph would reject the first, and would interpret the others differently.</summary>
@@ -68,7 +66,7 @@ public sealed partial class CephAliasesTests
                     QuotedCommandRegex().Matches(a).Select(static m => m.Groups[1].Value)
                 )
                 .Concat(CephAliases.Translations.Values),
-            static line => Assert.Empty(Root.Parse(line.Split(' ')).UnmatchedTokens)
+            static line => Assert.Empty(CommandLine.Root.Parse(line.Split(' ')).UnmatchedTokens)
         );
 
     [Fact]
@@ -76,7 +74,7 @@ public sealed partial class CephAliasesTests
     {
         static IEnumerable<string[]> All(Command group, string[] path) =>
             group.Subcommands.SelectMany(c => All(c, [.. path, c.Name]).Prepend([.. path, c.Name]));
-        Assert.All(All(Root, []), static path =>
+        Assert.All(All(CommandLine.Root, []), static path =>
         {
             Assert.Null(CephAliases.Translate([.. path, "x"]));
             Assert.Null(CephAliases.FindHint([.. path, "x"]));

@@ -121,7 +121,7 @@ public sealed class CommandLineTests
             }
         }
 
-        Add(CommandLine.CreateRootCommand(), "");
+        Add(CommandLine.Root, "");
         return all;
     }
 
@@ -146,7 +146,7 @@ public sealed class CommandLineTests
                 .Where(s => string.IsNullOrWhiteSpace(s.Description))
                 .Select(s => $"{command.Name}: {s.Name}")
                 .Concat(command.Subcommands.SelectMany(FindUndescribed));
-        Assert.Empty(FindUndescribed(CommandLine.CreateRootCommand()));
+        Assert.Empty(FindUndescribed(CommandLine.Root));
     }
 
     private static async Task<(int Code, string Output, string Error)> RunAsync(string line)

@@ -14,21 +14,18 @@ public sealed class CompletionTests
     public void Valid_completions_are_offered(string line, string expected) =>
         Assert.Equal(
             expected.Split(' ', StringSplitOptions.RemoveEmptyEntries),
-            CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), line).Order()
+            CompleteCommand.GetCompletions(CommandLine.Root, line).Order()
         );
 
     [Fact]
     public void Options_are_offered_only_after_a_dash()
     {
-        Assert.Contains("status", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
-        Assert.DoesNotContain(CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "), static c =>
+        Assert.Contains("status", CompleteCommand.GetCompletions(CommandLine.Root, "cairn "));
+        Assert.DoesNotContain(CompleteCommand.GetCompletions(CommandLine.Root, "cairn "), static c =>
             c[0] is '-' or '/'
         );
-        Assert.Contains(
-            "--format",
-            CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn osd tree --")
-        );
-        Assert.DoesNotContain("complete", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
+        Assert.Contains("--format", CompleteCommand.GetCompletions(CommandLine.Root, "cairn osd tree --"));
+        Assert.DoesNotContain("complete", CompleteCommand.GetCompletions(CommandLine.Root, "cairn "));
     }
 
     [Theory]

@@ -7,8 +7,6 @@ namespace Cairn.Cli.Tests.Shell;
 /// <summary>Checks that the commands in the README and the guides are valid.</summary>
 public sealed partial class ReadmeTests
 {
-    private static readonly RootCommand Root = CommandLine.CreateRootCommand();
-
     public static TheoryData<string> Commands()
     {
         string[] pages =
@@ -40,7 +38,7 @@ public sealed partial class ReadmeTests
     [Theory]
     [MemberData(nameof(Commands))]
     public void Every_command_in_the_documentation_parses(string command) =>
-        Assert.Empty(Root.Parse(command["cairn ".Length..]).Errors.Select(static e => e.Message));
+        Assert.Empty(CommandLine.Root.Parse(command["cairn ".Length..]).Errors.Select(static e => e.Message));
 
     /// <summary>Without the option, each restart of the NBD server causes I/O errors in the guest.</summary>
     [Fact]

@@ -10,8 +10,6 @@ namespace Cairn.Cli.Tests.Shell;
 /// </summary>
 public sealed partial class RemedyCommandTests
 {
-    private static readonly RootCommand Root = CommandLine.CreateRootCommand();
-
     [Fact]
     public void Every_command_of_a_remedy_is_accepted_by_the_command_line()
     {
@@ -19,7 +17,7 @@ public sealed partial class RemedyCommandTests
         string[] commands = [.. RenderedCommand().Matches(guide).Select(static match => match.Groups[1].Value)];
 
         Assert.NotEmpty(commands);
-        Assert.All(commands, static command => Assert.Empty(Root.Parse(command).Errors));
+        Assert.All(commands, static command => Assert.Empty(CommandLine.Root.Parse(command).Errors));
     }
 
     [Fact]

@@ -28,7 +28,7 @@ public sealed class ConsoleActionTests
                 "mon" => "profile viewer",
                 _ => "3",
             };
-        ParseResult parsed = CommandLine.CreateRootCommand().Parse(await SplitAsync(action, GetValue));
+        ParseResult parsed = CommandLine.Root.Parse(await SplitAsync(action, GetValue));
         Assert.Empty(parsed.Errors);
         Assert.DoesNotContain(parsed.Tokens, static token =>
             token is { Type: System.CommandLine.Parsing.TokenType.Argument, Value: ['-', ..] }
@@ -40,9 +40,9 @@ public sealed class ConsoleActionTests
     [InlineData("--reuse-name")]
     public async Task A_hostile_name_stays_one_value(string name)
     {
-        ParseResult parsed = CommandLine
-            .CreateRootCommand()
-            .Parse(await SplitAsync(GetAction("s3-user-create"), key => key == "user" ? name : "-x y"));
+        ParseResult parsed = CommandLine.Root.Parse(
+            await SplitAsync(GetAction("s3-user-create"), key => key == "user" ? name : "-x y")
+        );
         Assert.Equal(
             (name, "-x y", false),
             (parsed.GetValue<string>("user"), parsed.GetValue<string>("--email"), parsed.GetValue<bool>("--reuse-name"))

@@ -15,6 +15,12 @@ internal static class CommandLine
     /// <summary>The time that a command has to finish after the process is interrupted or terminated.</summary>
     private static readonly TimeSpan TerminationTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>
+    /// The tree of all commands. A process has only one, because the options that commands share keep a reference to
+    /// every command that they have been added to.
+    /// </summary>
+    public static RootCommand Root { get; } = CreateRootCommand();
+
     /// <summary>Runs a command line, and returns its exit status.</summary>
     /// <param name="admin">
     /// The connection to use, which the caller disposes. If null, the command opens its own.
@@ -30,7 +36,7 @@ internal static class CommandLine
         }
 
         ParserConfiguration withoutResponseFiles = new() { ResponseFileTokenReplacer = null };
-        ParseResult parsed = CreateRootCommand().Parse(args, withoutResponseFiles);
+        ParseResult parsed = Root.Parse(args, withoutResponseFiles);
         bool isJson = IsJsonRequested(parsed);
 
         // The hint is printed only after parsing, because it must be in the requested output format.
@@ -82,7 +88,7 @@ internal static class CommandLine
             ProcessTerminationTimeout = TerminationTimeout,
         };
 
-    public static RootCommand CreateRootCommand()
+    private static RootCommand CreateRootCommand()
     {
         RootCommand root = new("Command-line interface for a Cairn distributed storage cluster.")
         {
@@ -126,7 +132,7 @@ internal static class CommandLine
             S3Commands.Create(),
             WebCommands.Create(),
             DevCommands.Create(),
-            CompleteCommand.Create(CreateRootCommand),
+            CompleteCommand.Create(),
         };
         foreach (Option option in GlobalOptions.All)
         {

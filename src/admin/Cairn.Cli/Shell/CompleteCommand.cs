@@ -13,14 +13,14 @@ namespace Cairn.Cli.Shell;
 /// <summary>`cairn complete`: called by the shell completion scripts when the user presses Tab.</summary>
 internal static class CompleteCommand
 {
-    public static Command Create(Func<RootCommand> createRoot)
+    public static Command Create()
     {
         Command complete = Define(
             "complete",
             "List the possible completions of a command line.",
             Text("line", "Command line up to the cursor."),
             Duration("--timeout", "Time to wait for the cluster. Default: 2s.", "2s"),
-            (cli, line, timeout) => CompleteAsync(cli, createRoot, line, timeout)
+            CompleteAsync
         );
         complete.Hidden = true;
         return complete;
@@ -86,10 +86,10 @@ internal static class CompleteCommand
         }
     }
 
-    private static async Task CompleteAsync(Invocation cli, Func<RootCommand> createRoot, string line, TimeSpan timeout)
+    private static async Task CompleteAsync(Invocation cli, string line, TimeSpan timeout)
     {
-        List<string> completions = [.. GetCompletions(createRoot(), line)];
-        IEnumerable<string> names = await GetNamesAsync(createRoot(), line, timeout, cli.Token);
+        List<string> completions = [.. GetCompletions(CommandLine.Root, line)];
+        IEnumerable<string> names = await GetNamesAsync(CommandLine.Root, line, timeout, cli.Token);
         completions.AddRange(names);
 
         await cli.Show<IReadOnlyList<string>>(completions, static words => words);

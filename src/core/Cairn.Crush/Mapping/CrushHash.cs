@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Cairn.Crush.Mapping;
 
 /// <summary>CRUSH's integer hashes (rjenkins1). They are the only source of randomness in placement.</summary>
@@ -86,6 +88,8 @@ public static class CrushHash
         return hash;
     }
 
+    // Inlining keeps the three words in registers.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static void Mix(ref uint a, ref uint b, ref uint c)
     {
         a = (a - b - c) ^ (c >> 13);

@@ -2,13 +2,13 @@ using Cairn.Client;
 using Cairn.Maps.Commands;
 using Google.Protobuf;
 
-namespace Cairn.S3.Tests.Gateway;
+namespace Cairn.InProcess;
 
 /// <summary>
 /// Installs a fixed recovery key, without which the monitors do not store the key for SSE-S3. Generating a new one
 /// would take seconds of CPU time.
 /// </summary>
-internal static class TestRecoveryKey
+public static class TestRecoveryKey
 {
     /// <summary>The public half of an RSA-4096 key whose private half was discarded.</summary>
     private const string PublicKey = """
@@ -25,6 +25,9 @@ internal static class TestRecoveryKey
         Command command = new() { EncryptionSet = new() { RecoveryKey = ByteString.FromBase64(PublicKey) } };
         await using CairnClient client = await cluster.ConnectAsync();
         CommandResult result = CommandResult.Parser.ParseFrom(await client.SendCommandAsync(command.ToByteArray()));
-        Assert.True(result.Status == CommandStatus.Ok, result.Message);
+        if (result.Status != CommandStatus.Ok)
+        {
+            throw new InvalidOperationException($"the monitor has refused the recovery key: {result.Message}");
+        }
     }
 }
