@@ -4,12 +4,16 @@ namespace Cairn.Simulation.Tests.Volumes;
 
 public sealed class VolumeLossSeedTests
 {
-    private const int Seeds = 3;
+    [Fact]
+    public void Every_block_is_correct_or_was_named_and_stays_the_same() => RunSeeds(count: 1);
 
     [Fact]
-    public void Every_block_is_correct_or_was_named_and_stays_the_same()
+    [Soak]
+    public void Every_block_is_correct_or_was_named_in_more_runs() => RunSeeds(count: 10);
+
+    private static void RunSeeds(ulong count)
     {
-        for (ulong seed = 1; seed <= Seeds; seed++)
+        for (ulong seed = 1; seed <= count; seed++)
         {
             SimulationResult result = VolumeLossSimulation.Run(seed);
 
