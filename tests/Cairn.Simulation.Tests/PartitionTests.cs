@@ -4,30 +4,23 @@ namespace Cairn.Simulation.Tests;
 
 public sealed class PartitionTests
 {
+    private const ulong SeedsPerPattern = 50;
+
     public static TheoryData<CutPattern> Patterns => [.. Enum.GetValues<CutPattern>()];
 
     [Theory]
     [MemberData(nameof(Patterns))]
-    public void The_monitors_keep_one_set_of_OSDs_that_can_reach_each_other(CutPattern pattern) =>
-        RunSeeds(pattern, count: 10);
-
-    [Theory]
-    [Soak]
-    [MemberData(nameof(Patterns))]
-    public void The_monitors_keep_one_set_of_OSDs_in_more_partitions(CutPattern pattern) =>
-        RunSeeds(pattern, count: 50);
-
-    [Fact]
-    public void Three_OSDs_that_cannot_reach_each_other_do_not_take_turns() =>
-        AssertSettles(CutPattern.RandomOsds, seed: 1352);
-
-    private static void RunSeeds(CutPattern pattern, ulong count)
+    public void The_monitors_keep_one_set_of_OSDs_that_can_reach_each_other(CutPattern pattern)
     {
-        for (ulong seed = 1; seed <= count; seed++)
+        for (ulong seed = 1; seed <= SeedsPerPattern; seed++)
         {
             AssertSettles(pattern, seed);
         }
     }
+
+    [Fact]
+    public void Three_OSDs_that_cannot_reach_each_other_do_not_take_turns() =>
+        AssertSettles(CutPattern.RandomOsds, seed: 1352);
 
     private static void AssertSettles(CutPattern pattern, ulong seed)
     {

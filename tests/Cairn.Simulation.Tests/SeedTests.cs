@@ -11,7 +11,7 @@ public sealed class SeedTests
     private const ulong FirstSeed = 900_000;
 
     [Fact]
-    public void Many_short_runs_violate_no_property() => RunSeeds(FirstSeed, count: 16, new CoverageCounts());
+    public void Many_short_runs_violate_no_property() => RunSeeds(FirstSeed, count: 40, new CoverageCounts());
 
     [Theory]
     [InlineData(false)]
@@ -44,7 +44,7 @@ public sealed class SeedTests
     }
 
     [Fact]
-    public void Short_runs_with_buckets_violate_no_property() => RunScenarios(new() { Buckets = true }, count: 2);
+    public void Short_runs_with_buckets_violate_no_property() => RunScenarios(new() { Buckets = true }, count: 3);
 
     [Fact]
     [Soak]
@@ -52,7 +52,7 @@ public sealed class SeedTests
 
     [Fact]
     public void Short_runs_with_buckets_and_permanent_losses_violate_no_property() =>
-        RunScenarios(new() { Buckets = true, Disaster = true }, count: 1);
+        RunScenarios(new() { Buckets = true, Disaster = true }, count: 3);
 
     [Fact]
     [Soak]

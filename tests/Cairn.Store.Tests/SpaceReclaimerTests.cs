@@ -130,7 +130,7 @@ public sealed class SpaceReclaimerTests
         await using (ObjectStore store = ObjectStore.Open(Open(), options))
         {
             await Submit(store, new CreateCollection());
-            for (int round = 0; round < Campaign.Choose(quick: 1, full: 2); round++)
+            for (int round = 0; round < 2; round++)
             {
                 int count = await FillAsync(store, static i => new WriteData(GetId(i), 0, new byte[128 << 10]));
                 await RemoveAsync(store, count);

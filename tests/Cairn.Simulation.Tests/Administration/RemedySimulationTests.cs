@@ -5,7 +5,7 @@ namespace Cairn.Simulation.Tests.Administration;
 
 public sealed class RemedySimulationTests
 {
-    private const int Seeds = 6;
+    private const int Seeds = 12;
 
     [Fact]
     public void Following_the_remedies_ends_in_HEALTH_OK()

@@ -4,16 +4,12 @@ namespace Cairn.Simulation.Tests.Volumes;
 
 public sealed class VolumeLossSeedTests
 {
-    [Fact]
-    public void Every_block_is_correct_or_was_named_and_stays_the_same() => RunSeeds(count: 1);
+    private const int Seeds = 3;
 
     [Fact]
-    [Soak]
-    public void Every_block_is_correct_or_was_named_in_more_runs() => RunSeeds(count: 10);
-
-    private static void RunSeeds(ulong count)
+    public void Every_block_is_correct_or_was_named_and_stays_the_same()
     {
-        for (ulong seed = 1; seed <= count; seed++)
+        for (ulong seed = 1; seed <= Seeds; seed++)
         {
             SimulationResult result = VolumeLossSimulation.Run(seed);
 
