@@ -19,7 +19,14 @@ internal sealed class SimulatorThread : IAsyncDisposable
     /// </summary>
     private const int LookaheadMs = 20;
 
-    private readonly BlockingCollection<Action<SimCluster>> _inbox = [];
+    private readonly ConcurrentQueue<Action<SimCluster>> _inbox = [];
+
+    /// <summary>
+    /// Counts the actions in the inbox. Unlike a <see cref="BlockingCollection{T}"/>, it does not spin before each wait,
+    /// which took a quarter of this thread's CPU time.
+    /// </summary>
+    private readonly Semaphore _posted = new(initialCount: 0, int.MaxValue);
+
     private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isStopping;
 
@@ -30,7 +37,11 @@ internal sealed class SimulatorThread : IAsyncDisposable
         thread.Start();
     }
 
-    public void Post(Action<SimCluster> action) => _inbox.Add(action);
+    public void Post(Action<SimCluster> action)
+    {
+        _inbox.Enqueue(action);
+        _posted.Release();
+    }
 
     public Task<T> QueryAsync<T>(Func<SimCluster, T> query)
     {
@@ -50,7 +61,7 @@ internal sealed class SimulatorThread : IAsyncDisposable
         long started = Stopwatch.GetTimestamp();
         while (!_isStopping)
         {
-            _inbox.TryTake(out Action<SimCluster>? action, LookaheadMs);
+            Action<SimCluster>? action = WaitForAction();
             long nowUs = (long)Stopwatch.GetElapsedTime(started).TotalMicroseconds;
             cluster.Events.RunUntil(nowUs);
             action?.Invoke(cluster);
@@ -61,5 +72,17 @@ internal sealed class SimulatorThread : IAsyncDisposable
         }
 
         _exited.SetResult();
+    }
+
+    /// <returns>The next action, or null if none is posted within the lookahead.</returns>
+    private Action<SimCluster>? WaitForAction()
+    {
+        if (!_posted.WaitOne(LookaheadMs))
+        {
+            return null;
+        }
+
+        _inbox.TryDequeue(out Action<SimCluster>? action);
+        return action;
     }
 }
