@@ -38,20 +38,31 @@ public sealed class Bucket
     internal static readonly TimeSpan ConfigLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly UserRecord? _owner;
-    private readonly long _openedAt;
     private readonly ulong _lockoutIdAtOpen;
+
+    /// <summary>
+    /// The timestamp from before the configuration was read. A request may have waited between that and opening this bucket.
+    /// </summary>
+    private readonly long _readAt;
 
     /// <summary>The timestamp at which the credential and the configuration were last known to be valid.</summary>
     private long _validatedAt;
 
-    internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, ShardMap map, BlobStore blobs)
+    internal Bucket(
+        BucketStore store,
+        BucketRecord record,
+        UserRecord? owner,
+        ShardMap map,
+        BlobStore blobs,
+        long readAt
+    )
     {
         Store = store;
         Record = record;
         Blobs = blobs;
         _owner = owner;
-        _openedAt = store.Time.GetTimestamp();
-        _validatedAt = _openedAt;
+        _readAt = readAt;
+        _validatedAt = readAt;
         _lockoutIdAtOpen = store.Catalog.LockoutId;
         Index = new BucketIndex(map, store.Time, CancelRemovalAsync, Quotas.HasAny ? AccountAsync : null);
     }
@@ -277,9 +288,9 @@ public sealed class Bucket
     /// </param>
     public async Task RevalidateAsync(long bytes, CancellationToken token)
     {
-        // The configuration was read when this bucket was opened, so a quick request can still rely on it.
+        // A quick request can still rely on the configuration with which it has started.
         bool isSmall = bytes <= Store.Options.InlineBytes;
-        if (isSmall && WasOpenedRecently())
+        if (isSmall && WasReadRecently())
         {
             return;
         }
@@ -821,7 +832,7 @@ public sealed class Bucket
         return age > ConfigLifetime ? RevalidateAsync(bytes: 0, token) : Task.CompletedTask;
     }
 
-    private bool WasOpenedRecently() => Store.Time.GetElapsedTime(_openedAt) <= ConfigLifetime;
+    private bool WasReadRecently() => Store.Time.GetElapsedTime(_readAt) <= ConfigLifetime;
 
     /// <summary>Returns whether a deletion without a version ID adds a delete marker, or removes the version.</summary>
     private bool NeedsDeleteMarker(ObjectRecord? latest)

@@ -45,7 +45,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     internal PoolContext Pool => pool;
 
-    internal TimeProvider Time => client.Time;
+    public TimeProvider Time => client.Time;
 
     internal QuotaLedger Ledger { get; } = new(client.Time, options.GarbageDelay);
 
@@ -92,14 +92,17 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>Opens a bucket for one request.</summary>
     /// <param name="owner">The bucket's owner, if its quota applies.</param>
     /// <param name="buffers">The client's share of the large buffers, or null for that of this store itself.</param>
-    public Bucket Open(BucketRecord record, UserRecord? owner = null, BufferBudget? buffers = null)
+    /// <param name="readAt">
+    /// A timestamp of the client's clock from before the records were read, or null if they have just been read.
+    /// </param>
+    public Bucket Open(BucketRecord record, UserRecord? owner = null, BufferBudget? buffers = null, long? readAt = null)
     {
         Lazy<PoolContext> dataPool = new(() => client.OpenPool(record.DataPool).WithNamespace(Name));
         BlobStore blobs = new(dataPool, new KnownLosses(client), record, buffers ?? _buffers)
         {
             OpenedIn = client.Map.Epoch,
         };
-        return new Bucket(this, record, owner, GetMap(record), blobs);
+        return new Bucket(this, record, owner, GetMap(record), blobs, readAt ?? Time.GetTimestamp());
     }
 
     /// <summary>Creates a share of the large buffers for one client, so that its transfers cannot take all of them.</summary>

@@ -172,7 +172,7 @@ public sealed class ConditionKeysTests
                 Documents = { ["policy"] = $"{{\"Statement\": [{statements}]}}" },
             }
         );
-        S3Call call = new(new DefaultHttpContext(), request, gateway: null!, view: null!);
+        S3Call call = new(new DefaultHttpContext(), request, gateway: null!);
 
         // Opening the bucket would need a cluster.
         typeof(S3Call).GetProperty(nameof(S3Call.Config))!.SetValue(call, config);

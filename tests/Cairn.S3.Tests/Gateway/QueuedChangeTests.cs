@@ -59,6 +59,27 @@ public sealed class QueuedChangeTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.NotNull(await bucket.Uploads.FindAsync(Key, uploadId, default));
     }
 
+    /// <summary>The copy of a part opens its source only after it has waited for its target.</summary>
+    [Fact]
+    public async Task A_read_is_refused_if_the_policy_has_changed_before_its_bucket_was_opened()
+    {
+        await PutAsync(Key, "text");
+        LaterClock clock = new();
+        CairnClientOptions options = CairnClientOptions.FromFile(S3.Cluster.ConfPath, "client.admin");
+        await using CairnClient cluster = await CairnClient.ConnectAsync(options with { Time = clock });
+        await AllowAnyoneAsync();
+        long readAt = clock.GetTimestamp();
+        Bucket earlier = await OpenBucketAsync(cluster, new());
+
+        await Client.DeleteBucketPolicyAsync(Name);
+        clock.Later = 2 * Bucket.ConfigLifetime;
+        Bucket bucket = earlier.Store.Open(earlier.Record, readAt: readAt);
+
+        Task read = bucket.ConfirmAsync(bucket.FindAsync(Key, versionId: null, default), default).AsTask();
+        S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => read);
+        Assert.Equal(S3Error.SlowDown, refusal.Error);
+    }
+
     [Fact]
     public async Task A_gateway_commits_no_change_to_a_bucket_after_its_key_has_been_removed()
     {

@@ -14,12 +14,15 @@ internal sealed class S3Call : IDisposable
 {
     private IDisposable? _reservation;
 
-    public S3Call(HttpContext http, S3Request request, S3Gateway gateway, S3CatalogView view)
+    /// <summary>The timestamp up to which <see cref="View"/> is certain to include all changes.</summary>
+    private long _viewedAt;
+
+    /// <summary>Creates a call that cannot be served until <see cref="RefreshViewAsync"/> has completed.</summary>
+    public S3Call(HttpContext http, S3Request request, S3Gateway gateway)
     {
         Http = http;
         Request = request;
         Gateway = gateway;
-        View = view;
         Authenticator = new S3Authenticator(this);
         PolicyContext = new PolicyContext(this);
         Body = new S3RequestBody(this);
@@ -32,7 +35,7 @@ internal sealed class S3Call : IDisposable
 
     public S3Gateway Gateway { get; }
 
-    public S3CatalogView View { get; private set; }
+    public S3CatalogView View { get; private set; } = null!;
 
     public RequestMeter Meter => field ??= RequestMeter.Of(Http);
 
@@ -88,7 +91,7 @@ internal sealed class S3Call : IDisposable
         bool hasWaited = await Meter.AdmitAsync(party, limits, work);
         if (hasWaited)
         {
-            // A bucket trusts its configuration for a short time after it has been opened, so the view must be recent.
+            // Keys and policies may have changed while the request was waiting.
             await RefreshViewAsync();
             if (Authenticator.Credential is ICredential credential)
             {
@@ -141,7 +144,7 @@ internal sealed class S3Call : IDisposable
         UserRecord? owner = await View.FindUserAsync(record.Owner, Token);
         S3Authorizer.CheckBucketOwner(record, owner, expectedOwner: Request[ownerHeader]);
 
-        Bucket bucket = Gateway.Store.Open(record, owner, Meter.Buffers);
+        Bucket bucket = Gateway.Store.Open(record, owner, Meter.Buffers, readAt: _viewedAt);
         bucket.Credential = Authenticator.Credential;
         BucketConfig config = BucketConfig.Of(record);
         if (config.Problems.Count > 0)
@@ -170,7 +173,12 @@ internal sealed class S3Call : IDisposable
     }
 
     /// <summary>Makes <see cref="View"/> include the changes up to now.</summary>
-    public async Task RefreshViewAsync() => View = await Gateway.Store.Catalog.GetViewAsync().WaitAsync(Token);
+    public async Task RefreshViewAsync()
+    {
+        long startedAt = Gateway.Store.Time.GetTimestamp();
+        View = await Gateway.Store.Catalog.GetViewAsync().WaitAsync(Token);
+        _viewedAt = startedAt;
+    }
 
     public async Task RunAsync(S3Operation operation)
     {

@@ -94,8 +94,8 @@ internal sealed class S3Gateway(
             bool startsAnonymously = isQuery || request.Method == "OPTIONS";
             RequestSignature? signature = startsAnonymously ? null : RequestSignature.Parse(request, store.NowMs);
 
-            S3CatalogView view = await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted);
-            call = new S3Call(http, request, this, view);
+            call = new S3Call(http, request, this);
+            await call.RefreshViewAsync();
             await call.Authenticator.AuthenticateAsync(signature);
             bool hasCredentialsInBody = isQuery || (signature is null && FormApi.Matches(request));
             if (hasCredentialsInBody)
