@@ -176,6 +176,25 @@ public sealed class RecoveryPlannerTests : IDisposable
         Assert.Equal(expected, CountCredentials(steps));
     }
 
+    [Theory]
+    [InlineData("nothing", 3)]
+    [InlineData("key removed", 2)]
+    [InlineData("lockout", 0)]
+    public async Task A_successor_still_counts_after_the_lost_cluster_has_come_back(string change, int expected)
+    {
+        Guid successor = Guid.NewGuid();
+        await CreateAsync(ChainId, day: 1);
+        await CreateAsync(ChainId, day: 2, successor);
+        ClusterDescription changed = DescribeCredentials(lockoutId: 0);
+        Changes[change].Apply(changed);
+        await _repository.GetDescriptions(successor).AddIfChangedAsync(changed, GetTime(day: 2), default);
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 3);
+
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), Guid.NewGuid(), lockoutId: 0);
+
+        Assert.Equal(expected, CountCredentials(steps));
+    }
+
     [Fact]
     public async Task A_description_without_buckets_still_shows_a_lockout()
     {

@@ -332,6 +332,44 @@ public sealed class BackupRepository : IDisposable
 
     internal DescriptionHistory GetDescriptions(Guid cluster) => new(_store, _codec, cluster);
 
+    /// <summary>Returns, for each cluster that has one, its newest intact description from a time or before.</summary>
+    /// <param name="notify">Receives a message for each damaged description.</param>
+    internal async Task<List<DatedDescription>> FindDescriptionsAsync(
+        DateTimeOffset time,
+        Action<string> notify,
+        CancellationToken token
+    )
+    {
+        List<DatedDescription> descriptions = [];
+        List<string> names = await _store.ListAsync(DescriptionHistory.ParentDirectory, token);
+        foreach (Guid cluster in DescriptionHistory.ParseClusterIds(names).Distinct())
+        {
+            DatedDescription? found = await GetDescriptions(cluster).FindAsync(time, notify, token);
+            if (found is not null)
+            {
+                descriptions.Add(found);
+            }
+        }
+
+        return descriptions;
+    }
+
+    /// <summary>Adds the cluster's predecessors to a description, and stores it unless the newest one is equal.</summary>
+    internal async Task DescribeAsync(
+        Guid cluster,
+        ClusterDescription description,
+        DateTimeOffset now,
+        CancellationToken token
+    )
+    {
+        List<DatedDescription> newest = await FindDescriptionsAsync(DateTimeOffset.MaxValue, static _ => { }, token);
+        SortedSet<Guid> predecessors = ClusterSuccession.FindPredecessors(cluster, description, newest);
+
+        ClusterDescription complete = description.Clone();
+        complete.Predecessors.AddRange(predecessors.Select(static id => id.ToString()));
+        await GetDescriptions(cluster).AddIfChangedAsync(complete, now, token);
+    }
+
     internal LockKeeper CreateLockKeeper(LockRule rule)
     {
         IVersionedStore bucket =

@@ -122,8 +122,7 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         }
 
         using BackupRepository repository = await catalog.OpenTargetAsync(name, target, token);
-        DescriptionHistory history = repository.GetDescriptions(catalog.Client.Map.Fsid);
-        await history.AddIfChangedAsync(description, catalog.Time.GetUtcNow(), token);
+        await repository.DescribeAsync(catalog.Client.Map.Fsid, description, catalog.Time.GetUtcNow(), token);
         _stored[target.Id] = description;
     }
 

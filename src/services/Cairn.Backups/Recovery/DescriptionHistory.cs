@@ -8,6 +8,9 @@ namespace Cairn.Backups.Recovery;
 /// <summary>A description, with its cluster and the time when it was written.</summary>
 internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written)
 {
+    /// <summary>See <see cref="ClusterSuccession"/>.</summary>
+    public IEnumerable<Guid> Predecessors => DescriptionHistory.ParseClusterIds(Content.Predecessors);
+
     public LockoutState LastLockout => new(Cluster, Content.S3LockoutId, Written);
 
     /// <summary>The last lockout before its S3 credentials were read, or null if it has none.</summary>
@@ -27,13 +30,28 @@ internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content
 /// <summary>The descriptions of one cluster in a target. Each is written once, under a name that sorts last.</summary>
 internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjectCodec codec, Guid cluster)
 {
+    /// <summary>The directory that has a subdirectory for each cluster.</summary>
+    public const string ParentDirectory = "clusters";
+
     private const int SequenceDigits = 10;
     private const long MaxSequence = 9_999_999_999;
 
     /// <summary>A description is small, so far more are kept than a policy would keep backups.</summary>
     private static readonly BackupSchedule Retention = new(["10s=30", "hourly=48", "daily=90", "monthly=120"]);
 
-    private string Directory => $"clusters/{cluster}";
+    private string Directory => $"{ParentDirectory}/{cluster}";
+
+    /// <summary>Parses the IDs of clusters, and ignores any other text.</summary>
+    public static IEnumerable<Guid> ParseClusterIds(IEnumerable<string> texts)
+    {
+        foreach (string text in texts)
+        {
+            if (Guid.TryParse(text, out Guid id))
+            {
+                yield return id;
+            }
+        }
+    }
 
     /// <summary>Writes a description unless the newest one is equal, and removes those that have expired.</summary>
     public async Task AddIfChangedAsync(ClusterDescription description, DateTimeOffset now, CancellationToken token)

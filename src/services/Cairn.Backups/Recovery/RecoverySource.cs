@@ -47,17 +47,19 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         Dictionary<string, BackupInfo[]> chains = backups
             .GroupBy(static backup => backup.Chain)
             .ToDictionary(static chain => chain.Key, static chain => chain.ToArray());
-        HashSet<Guid> lineage = SelectLineage([.. chains.Values], options.Cluster);
+        List<DatedDescription> newest = await repository.FindDescriptionsAsync(DateTimeOffset.MaxValue, notify, token);
+        HashSet<Guid> lineage = SelectLineage([.. chains.Values], newest, options.Cluster);
+        newest.RemoveAll(found => !lineage.Contains(found.Cluster));
 
         // The backups of release 0.1 do not name their cluster, so they count for any.
         var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
         BackupListing points = new(selected.ToDictionary());
 
-        List<DatedDescription> newest = await FindDescriptionsAsync(DateTimeOffset.MaxValue);
         List<DatedDescription> descriptions = newest;
         if (options.At is not null)
         {
-            descriptions = await FindDescriptionsAsync(options.At.Value);
+            descriptions = await repository.FindDescriptionsAsync(options.At.Value, notify, token);
+            descriptions.RemoveAll(found => !lineage.Contains(found.Cluster));
         }
 
         // The destination's own description lacks whatever an unfinished recovery has not restored yet.
@@ -72,34 +74,27 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             NotifyOfOmissions(earlier, chosen!.Content, notify);
         }
 
+        List<DatedDescription> later = chosen is null ? [] : ClusterSuccession.SelectLater(chosen, newest);
+        LockoutHistory lockouts = new([.. newest.Select(GetLockout)]);
+
         // A destination that takes the place of another cluster may only not have received its credentials yet.
-        var later = newest
-            .Where(found => found.Written > chosen?.Written)
-            .Where(found => found.Cluster != destination || chosen!.Cluster == destination);
+        later.RemoveAll(found => found.Cluster == destination && chosen!.Cluster != destination);
 
         IEnumerable<string> unlisted = chosen?.Content.Names.Keys.Except(chains.Keys) ?? [];
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            Lockouts = new([.. newest.Select(static found => found.LastLockout)]),
+            Lockouts = lockouts,
             LaterStates = new(later.Select(static found => found.Content.S3)),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
         };
 
-        async Task<List<DatedDescription>> FindDescriptionsAsync(DateTimeOffset time)
+        // A successor's lockout also concerns what the chosen cluster has written afterward, if that has come back.
+        LockoutState GetLockout(DatedDescription found)
         {
-            List<DatedDescription> all = [];
-            foreach (Guid cluster in lineage)
-            {
-                DatedDescription? found = await repository.GetDescriptions(cluster).FindAsync(time, notify, token);
-                if (found is not null)
-                {
-                    all.Add(found);
-                }
-            }
-
-            return all;
+            bool isSuccessor = found.Cluster != chosen?.Cluster && later.Contains(found);
+            return isSuccessor ? found.LastLockout with { Time = DateTimeOffset.MaxValue } : found.LastLockout;
         }
     }
 
@@ -109,16 +104,26 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
 
     /// <summary>Returns the IDs of a cluster and of those that have continued its chains, or whose chains it has.</summary>
     /// <param name="wanted">One of those IDs. If it is null, all clusters in the target must be related.</param>
-    internal static HashSet<Guid> SelectLineage(IReadOnlyList<BackupInfo[]> chains, Guid? wanted)
+    private static HashSet<Guid> SelectLineage(
+        IReadOnlyList<BackupInfo[]> chains,
+        IReadOnlyList<DatedDescription> newest,
+        Guid? wanted
+    )
     {
+        // The descriptions still relate two clusters when the backups of the earlier one have expired.
+        HashSet<Guid>[] writersOfChains = [.. chains.Select(GetClusters)];
+        var successions = newest.Select(static found => found.Predecessors.Append(found.Cluster).ToHashSet());
+
         List<HashSet<Guid>> lineages = [];
-        foreach (HashSet<Guid> clusters in chains.Select(GetClusters).Where(static clusters => clusters.Count > 0))
+        foreach (HashSet<Guid> clusters in writersOfChains.Concat(successions))
         {
             List<HashSet<Guid>> related = lineages.FindAll(clusters.Overlaps);
             lineages.RemoveAll(related.Contains);
             lineages.Add([.. clusters, .. related.SelectMany(static lineage => lineage)]);
         }
 
+        // Clusters without any backup have nothing to recover.
+        lineages.RemoveAll(lineage => !writersOfChains.Any(lineage.Overlaps));
         if (wanted is null && lineages.Count <= 1)
         {
             return lineages.FirstOrDefault() ?? [];
