@@ -26,7 +26,7 @@ public sealed class RecoveryHistoryTests
     {
         public Guid Id { get; } = Guid.NewGuid();
 
-        public SortedSet<string> Keys { get; init; } = [];
+        public SortedSet<string> Keys { get; } = [];
 
         public ulong LockoutId { get; set; }
 
@@ -110,7 +110,7 @@ public sealed class RecoveryHistoryTests
 
             _lastBackup = backup;
 
-            await _repository.DescribeAsync(cluster.Id, Describe(cluster), Now, default);
+            await _repository.StoreDescriptionAsync(cluster.Id, Describe(cluster), Now, default);
             cluster.RecordedRevocations.UnionWith(cluster.RevokedKeys);
             if (_described.Contains(cluster))
             {
@@ -162,9 +162,17 @@ public sealed class RecoveryHistoryTests
                 Cluster = _random.Next(2) == 0 ? null : _described[_random.Next(_described.Count)].Id,
                 At = _random.Next(3) == 0 ? Now.AddDays(-_random.Next(_day)) : null,
             };
-            var source = await RecoverySource.ReadAsync(_repository, "/", options, Guid.NewGuid(), _ => { }, default);
-            SortedSet<string> restored = PlanKeys(source, options);
-            _clusters.Add(new ModelCluster { Keys = restored });
+
+            // A cluster that recovers into itself has lost its catalog, and with it its own record of the removed keys.
+            bool isIntoNewCluster = _random.Next(3) > 0;
+            ModelCluster destination = isIntoNewCluster ? new() : _described[^1];
+            var source = await RecoverySource.ReadAsync(_repository, "/", options, destination.Id, _ => { }, default);
+            SortedSet<string> restored = PlanKeys(source, options, destination.LockoutId);
+            if (isIntoNewCluster)
+            {
+                destination.Keys.UnionWith(restored);
+                _clusters.Add(destination);
+            }
 
             int origin = _described.FindIndex(cluster => cluster.Id == source.Description!.Cluster);
             IEnumerable<string> revoked = _described[origin..].SelectMany(static c => c.RecordedRevocations);
@@ -172,19 +180,21 @@ public sealed class RecoveryHistoryTests
             Assert.True(revived == "", $"seed {seed}, day {_day}: the recovery has revived {revived}");
 
             bool isNewestState = origin == _described.Count - 1 && options.At is null && !_hasEarlierClusterReturned;
-            if (isNewestState)
+            bool isLockedOutSince =
+                !isIntoNewCluster && destination.LockoutId != source.Description!.Content.S3LockoutId;
+            if (isNewestState && !isLockedOutSince)
             {
                 int described = source.Description!.Content.S3.Users[0].AccessKeys.Count;
                 Assert.True(restored.Count == described, $"seed {seed}, day {_day}: the recovery has lost keys");
             }
         }
 
-        private static SortedSet<string> PlanKeys(RecoverySource source, RecoveryOptions options)
+        private static SortedSet<string> PlanKeys(RecoverySource source, RecoveryOptions options, ulong lockoutId)
         {
             ClusterContents empty = new(new HashSet<string>(), Volumes: [], Targets: [], new HashSet<string>())
             {
                 Snapshots = Array.Empty<VolumeSnapshot>().ToLookup(static snapshot => snapshot.Volume.Id),
-                S3LockoutId = 0,
+                S3LockoutId = lockoutId,
             };
             RecoveryPlanner planner = new(source, empty, options) { IsTargetEncrypted = true };
             IEnumerable<KeyDescription> keys = planner.Plan().SelectMany(static step => step.User?.AccessKeys ?? []);

@@ -186,6 +186,7 @@ public sealed class RecoveryPlannerTests : IDisposable
         await CreateAsync(ChainId, day: 1);
         await CreateAsync(ChainId, day: 2, successor);
         ClusterDescription changed = DescribeCredentials(lockoutId: 0);
+        changed.Predecessors.Add($"{LostCluster}");
         Changes[change].Apply(changed);
         await _repository.GetDescriptions(successor).AddIfChangedAsync(changed, GetTime(day: 2), default);
         await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 3);
@@ -193,6 +194,34 @@ public sealed class RecoveryPlannerTests : IDisposable
         IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), Guid.NewGuid(), lockoutId: 0);
 
         Assert.Equal(expected, CountCredentials(steps));
+    }
+
+    [Fact]
+    public async Task An_older_description_does_not_count_against_a_cluster_that_has_recorded_no_predecessor()
+    {
+        Guid successor = Guid.NewGuid();
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(new ClusterDescription { S3LockoutId = 7 }, day: 1);
+        await CreateAsync(ChainId, day: 2, successor);
+        await _repository.StoreDescriptionAsync(successor, DescribeCredentials(lockoutId: 0), GetTime(day: 2), default);
+
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new RecoveryOptions(), Guid.NewGuid(), lockoutId: 0);
+
+        Assert.Equal(3, CountCredentials(steps));
+    }
+
+    [Fact]
+    public async Task A_cluster_recovers_from_its_own_description_once_the_backups_of_its_predecessor_have_expired()
+    {
+        Guid successor = Guid.NewGuid();
+        await DescribeAsync(new ClusterDescription(), day: 1);
+        await CreateAsync(ChainId, day: 2, successor);
+        ClusterDescription own = new() { Predecessors = { $"{LostCluster}" } };
+        await _repository.GetDescriptions(successor).AddIfChangedAsync(own, GetTime(day: 2), default);
+
+        var source = await RecoverySource.ReadAsync(_repository, "/target", new(), successor, _ => { }, default);
+
+        Assert.Equal(successor, source.Description?.Cluster);
     }
 
     [Fact]

@@ -355,7 +355,7 @@ public sealed class BackupRepository : IDisposable
     }
 
     /// <summary>Adds the cluster's predecessors to a description, and stores it unless the newest one is equal.</summary>
-    internal async Task DescribeAsync(
+    internal async Task StoreDescriptionAsync(
         Guid cluster,
         ClusterDescription description,
         DateTimeOffset now,

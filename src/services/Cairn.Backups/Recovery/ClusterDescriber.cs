@@ -122,7 +122,7 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         }
 
         using BackupRepository repository = await catalog.OpenTargetAsync(name, target, token);
-        await repository.DescribeAsync(catalog.Client.Map.Fsid, description, catalog.Time.GetUtcNow(), token);
+        await repository.StoreDescriptionAsync(catalog.Client.Map.Fsid, description, catalog.Time.GetUtcNow(), token);
         _stored[target.Id] = description;
     }
 

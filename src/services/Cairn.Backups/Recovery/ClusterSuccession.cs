@@ -1,7 +1,7 @@
 namespace Cairn.Backups.Recovery;
 
 /// <summary>
-/// Decides which clusters of a target have taken the place of which others. Each cluster records its predecessors in its
+/// Orders the clusters that have continued each other's backups. Each cluster records its predecessors in its
 /// descriptions, because the other evidence does not last: backups expire, and a lost cluster can come back and write a
 /// description that is newer than those of its successor.
 /// </summary>
@@ -27,7 +27,7 @@ internal static class ClusterSuccession
                 continue;
             }
 
-            bool isSuccessor = other.Predecessors.Contains(cluster);
+            bool isSuccessor = other.IsSuccessorOf(cluster);
             if (!isSuccessor && ListChains(other.Content).Intersect(ListChains(description)).Any())
             {
                 predecessors.Add(other.Cluster);
@@ -39,19 +39,47 @@ internal static class ClusterSuccession
     }
 
     /// <summary>
-    /// Selects the descriptions that may reflect a revocation of something in the chosen one. Those are all newer
-    /// ones, and those of any other cluster that is not known to be a predecessor.
+    /// Selects the descriptions that must confirm the credentials in the chosen one: those of its cluster's successors,
+    /// and any other that was written later.
     /// </summary>
     /// <param name="newest">The newest description of each related cluster.</param>
-    public static List<DatedDescription> SelectLater(DatedDescription chosen, IReadOnlyList<DatedDescription> newest)
+    /// <param name="destination">The cluster that is being recovered into.</param>
+    public static IEnumerable<DatedDescription> SelectWitnesses(
+        DatedDescription chosen,
+        IEnumerable<DatedDescription> newest,
+        Guid destination
+    )
     {
-        HashSet<Guid> earlierClusters = [chosen.Cluster];
-        foreach (DatedDescription own in newest.Where(found => found.Cluster == chosen.Cluster))
+        return newest.Where(IsWitness);
+
+        bool IsWitness(DatedDescription found)
         {
-            earlierClusters.UnionWith(own.Predecessors);
+            bool isSuccessor = found.IsSuccessorOf(chosen.Cluster);
+            if (found.Cluster == destination && chosen.Cluster != destination)
+            {
+                // Until it has continued the backups and described its own credentials, it may not have received any.
+                return isSuccessor && found.Content.S3 is not null;
+            }
+
+            return isSuccessor || found.Written > chosen.Written;
+        }
+    }
+
+    /// <summary>Returns the lockouts that may concern the backups of a cluster.</summary>
+    /// <param name="newest">The newest description of each related cluster.</param>
+    public static LockoutHistory GetLockouts(Guid? cluster, IEnumerable<DatedDescription> newest)
+    {
+        List<LockoutState> states = [];
+        foreach (DatedDescription found in newest)
+        {
+            // A successor's lockout also concerns what the cluster has written afterward, if it has come back.
+            bool isSuccessor = cluster is not null && found.IsSuccessorOf(cluster.Value);
+            states.Add(
+                isSuccessor ? found.LastLockout with { Time = LockoutHistory.AfterAllBackups } : found.LastLockout
+            );
         }
 
-        return [.. newest.Where(found => found.Written > chosen.Written || !earlierClusters.Contains(found.Cluster))];
+        return new LockoutHistory(states);
     }
 
     /// <summary>Lists the chains of the volumes and buckets that a cluster has, or has had.</summary>

@@ -17,6 +17,8 @@ internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content
     public LockoutState? LockoutBeforeCredentials =>
         Content.S3 is null ? null : new LockoutState(Cluster, Content.S3.LockoutId, Written);
 
+    public bool IsSuccessorOf(Guid cluster) => Predecessors.Contains(cluster);
+
     /// <summary>Returns whether what it says about a backup's volume or bucket was found out after that backup.</summary>
     public bool IsNewerThan(BackupInfo backup)
     {

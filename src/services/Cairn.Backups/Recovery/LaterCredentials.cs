@@ -4,9 +4,9 @@ using Cairn.Buckets.Records;
 namespace Cairn.Backups.Recovery;
 
 /// <summary>
-/// The credentials in the descriptions that are later than the one being restored. There are many ways to revoke a
-/// credential, and none needs to be recognized: it is trusted only if every later description still has it, with the
-/// same rights.
+/// The credentials in the descriptions that follow the one being restored, in time or in the succession of clusters.
+/// There are many ways to revoke a credential, and none needs to be recognized: it is trusted only if every such
+/// description still has it, with the same rights.
 /// </summary>
 internal sealed class LaterCredentials
 {

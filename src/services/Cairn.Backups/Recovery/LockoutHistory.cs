@@ -6,9 +6,12 @@ internal sealed record LockoutHistory(IReadOnlyList<LockoutState> States)
 {
     public static readonly LockoutHistory Empty = new([]);
 
+    /// <summary>The time of a state that concerns every backup, whenever that was created.</summary>
+    public static readonly DateTimeOffset AfterAllBackups = DateTimeOffset.MaxValue;
+
     /// <summary>Adds the present state of the cluster that is being restored into.</summary>
     public LockoutHistory WithDestination(Guid cluster, ulong lockoutId) =>
-        new([.. States, new LockoutState(cluster, lockoutId, DateTimeOffset.MaxValue)]);
+        new([.. States, new LockoutState(cluster, lockoutId, AfterAllBackups)]);
 
     /// <summary>Returns whether a lockout may have revoked something that was backed up.</summary>
     /// <param name="backedUp">The state of its cluster at the time of its backup.</param>

@@ -62,40 +62,30 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
             descriptions.RemoveAll(found => !lineage.Contains(found.Cluster));
         }
 
-        // The destination's own description lacks whatever an unfinished recovery has not restored yet.
+        // The destination's own description lacks whatever an unfinished recovery has not restored yet. A recovery from a
+        // cluster that has no backups left has long been finished.
         DatedDescription? foreign = descriptions
             .Where(other => other.Cluster != destination)
+            .Where(other => backups.Exists(backup => backup.Cluster == other.Cluster))
             .MaxBy(static d => d.Written);
         DatedDescription? requested = descriptions.Find(found => found.Cluster == options.Cluster);
-        DatedDescription? chosen = requested ?? foreign ?? descriptions.FirstOrDefault();
+        DatedDescription? chosen = requested ?? foreign ?? descriptions.MaxBy(static d => d.Written);
 
         foreach (DatedDescription earlier in descriptions.Where(other => other.Written < chosen?.Written))
         {
             NotifyOfOmissions(earlier, chosen!.Content, notify);
         }
 
-        List<DatedDescription> later = chosen is null ? [] : ClusterSuccession.SelectLater(chosen, newest);
-        LockoutHistory lockouts = new([.. newest.Select(GetLockout)]);
-
-        // A destination that takes the place of another cluster may only not have received its credentials yet.
-        later.RemoveAll(found => found.Cluster == destination && chosen!.Cluster != destination);
-
+        var witnesses = chosen is null ? [] : ClusterSuccession.SelectWitnesses(chosen, newest, destination);
         IEnumerable<string> unlisted = chosen?.Content.Names.Keys.Except(chains.Keys) ?? [];
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            Lockouts = lockouts,
-            LaterStates = new(later.Select(static found => found.Content.S3)),
+            Lockouts = ClusterSuccession.GetLockouts(chosen?.Cluster, newest),
+            LaterStates = new(witnesses.Select(static found => found.Content.S3)),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
         };
-
-        // A successor's lockout also concerns what the chosen cluster has written afterward, if that has come back.
-        LockoutState GetLockout(DatedDescription found)
-        {
-            bool isSuccessor = found.Cluster != chosen?.Cluster && later.Contains(found);
-            return isSuccessor ? found.LastLockout with { Time = DateTimeOffset.MaxValue } : found.LastLockout;
-        }
     }
 
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>
