@@ -26,6 +26,9 @@ public sealed class RecoveryHistoryTests
     {
         public Guid Id { get; } = Guid.NewGuid();
 
+        /// <summary>The clusters that this one was recovered from, directly or through others.</summary>
+        public HashSet<ModelCluster> Ancestors { get; } = [];
+
         public SortedSet<string> Keys { get; } = [];
 
         public ulong LockoutId { get; set; }
@@ -122,19 +125,30 @@ public sealed class RecoveryHistoryTests
             _hasEarlierClusterReturned = false;
         }
 
-        private static ClusterDescription Describe(ModelCluster cluster)
+        private ClusterDescription Describe(ModelCluster cluster)
         {
             UserDescription user = new()
             {
                 Settings = new() { Name = "alice" },
                 AccessKeys = { cluster.Keys.Select(static key => new KeyDescription { Name = key }) },
             };
-            return new ClusterDescription
+            ClusterDescription description = new()
             {
-                Names = { [ContinuedChain] = "vms/db" },
                 S3 = new S3Description { LockoutId = cluster.LockoutId, Users = { user } },
                 S3LockoutId = cluster.LockoutId,
             };
+
+            // A service can describe its cluster before its first check has found the chain.
+            if (!_described.Contains(cluster) && _random.Next(2) == 0)
+            {
+                description.UncheckedChains.Add(ContinuedChain);
+            }
+            else
+            {
+                description.Names[ContinuedChain] = "vms/db";
+            }
+
+            return description;
         }
 
         /// <returns>The ID of the backup.</returns>
@@ -168,18 +182,21 @@ public sealed class RecoveryHistoryTests
             ModelCluster destination = isIntoNewCluster ? new() : _described[^1];
             var source = await RecoverySource.ReadAsync(_repository, "/", options, destination.Id, _ => { }, default);
             SortedSet<string> restored = PlanKeys(source, options, destination.LockoutId);
+            ModelCluster origin = _described.Single(cluster => cluster.Id == source.Description!.Cluster);
             if (isIntoNewCluster)
             {
                 destination.Keys.UnionWith(restored);
+                destination.Ancestors.UnionWith([origin, .. origin.Ancestors]);
                 _clusters.Add(destination);
             }
 
-            int origin = _described.FindIndex(cluster => cluster.Id == source.Description!.Cluster);
-            IEnumerable<string> revoked = _described[origin..].SelectMany(static c => c.RecordedRevocations);
+            IEnumerable<string> revoked = _clusters
+                .Where(cluster => cluster == origin || cluster.Ancestors.Contains(origin))
+                .SelectMany(static cluster => cluster.RecordedRevocations);
             string revived = string.Join(", ", restored.Intersect(revoked));
             Assert.True(revived == "", $"seed {seed}, day {_day}: the recovery has revived {revived}");
 
-            bool isNewestState = origin == _described.Count - 1 && options.At is null && !_hasEarlierClusterReturned;
+            bool isNewestState = origin == _described[^1] && options.At is null && !_hasEarlierClusterReturned;
             bool isLockedOutSince =
                 !isIntoNewCluster && destination.LockoutId != source.Description!.Content.S3LockoutId;
             if (isNewestState && !isLockedOutSince)

@@ -29,7 +29,10 @@ public sealed class RecoveryPlannerTests : IDisposable
         ["no policy for buckets"] = (0, static later => later.S3 = null),
     };
 
-    private readonly BackupRepository _repository = new(new UnreliableStore(), new BackupObjectCodec(null));
+    private readonly UnreliableStore _store = new();
+    private readonly BackupRepository _repository;
+
+    public RecoveryPlannerTests() => _repository = new(_store, new BackupObjectCodec(null));
 
     public static TheoryData<string, bool, int> LaterChanges()
     {
@@ -184,9 +187,9 @@ public sealed class RecoveryPlannerTests : IDisposable
     {
         Guid successor = Guid.NewGuid();
         await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(new ClusterDescription(), day: 1);
         await CreateAsync(ChainId, day: 2, successor);
         ClusterDescription changed = DescribeCredentials(lockoutId: 0);
-        changed.Predecessors.Add($"{LostCluster}");
         Changes[change].Apply(changed);
         await _repository.GetDescriptions(successor).AddIfChangedAsync(changed, GetTime(day: 2), default);
         await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 3);
@@ -197,7 +200,7 @@ public sealed class RecoveryPlannerTests : IDisposable
     }
 
     [Fact]
-    public async Task An_older_description_does_not_count_against_a_cluster_that_has_recorded_no_predecessor()
+    public async Task An_older_description_does_not_count_against_a_cluster_that_began_afterward()
     {
         Guid successor = Guid.NewGuid();
         await CreateAsync(ChainId, day: 1);
@@ -216,12 +219,59 @@ public sealed class RecoveryPlannerTests : IDisposable
         Guid successor = Guid.NewGuid();
         await DescribeAsync(new ClusterDescription(), day: 1);
         await CreateAsync(ChainId, day: 2, successor);
-        ClusterDescription own = new() { Predecessors = { $"{LostCluster}" } };
+        ClusterDescription own = new() { RelatedClusters = { $"{LostCluster}" } };
         await _repository.GetDescriptions(successor).AddIfChangedAsync(own, GetTime(day: 2), default);
 
         var source = await RecoverySource.ReadAsync(_repository, "/target", new(), successor, _ => { }, default);
 
         Assert.Equal(successor, source.Description?.Cluster);
+    }
+
+    [Fact]
+    public async Task A_lockout_concerns_the_backups_that_a_replaced_cluster_creates_afterward()
+    {
+        Guid successor = Guid.NewGuid();
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(new ClusterDescription(), day: 1);
+        await CreateAsync(ChainId, day: 2, successor);
+        await _repository.StoreDescriptionAsync(successor, new() { S3LockoutId = 7 }, GetTime(day: 2), default);
+
+        var source = await RecoverySource.ReadAsync(_repository, "/target", new(), Guid.NewGuid(), _ => { }, default);
+
+        Assert.True(source.Lockouts.HasLockoutSince(new LockoutState(LostCluster, LockoutId: 0, GetTime(day: 3))));
+        Assert.False(source.Lockouts.HasLockoutSince(new LockoutState(successor, LockoutId: 7, GetTime(day: 3))));
+    }
+
+    [Fact]
+    public async Task A_damaged_description_counts_as_a_lockout_until_it_is_deleted_or_replaced()
+    {
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 1);
+        await DescribeAsync(new ClusterDescription { S3 = new() }, day: 2);
+        string newest = _store.Objects.Keys.Where(static path => path.StartsWith("clusters/")).Max()!;
+        _store.Objects[newest] = [];
+        Assert.Equal(0, CountCredentials(await PlanAllAsync(new(), Guid.NewGuid(), lockoutId: 0)));
+
+        _store.Objects.TryRemove(newest, out _);
+        Assert.Equal(3, CountCredentials(await PlanAllAsync(new(), Guid.NewGuid(), lockoutId: 0)));
+
+        _store.Objects[newest] = [];
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 3);
+        Assert.Equal(3, CountCredentials(await PlanAllAsync(new(), Guid.NewGuid(), lockoutId: 0)));
+    }
+
+    [Fact]
+    public async Task The_time_of_the_first_description_outlasts_the_retention()
+    {
+        DescriptionHistory history = _repository.GetDescriptions(LostCluster);
+        for (int minute = 0; minute < 50; minute++)
+        {
+            await history.AddIfChangedAsync(new() { Target = $"{minute}" }, GetTime(1).AddMinutes(minute), default);
+        }
+
+        DatedDescription? newest = await history.FindAsync(DateTimeOffset.MaxValue, static _ => { }, default);
+
+        Assert.Equal(GetTime(1), newest?.FirstWritten);
     }
 
     [Fact]

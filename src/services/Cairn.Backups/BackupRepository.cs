@@ -354,7 +354,7 @@ public sealed class BackupRepository : IDisposable
         return descriptions;
     }
 
-    /// <summary>Adds the cluster's predecessors to a description, and stores it unless the newest one is equal.</summary>
+    /// <summary>Adds the related clusters to a description, and stores it unless the newest one is equal.</summary>
     internal async Task StoreDescriptionAsync(
         Guid cluster,
         ClusterDescription description,
@@ -363,10 +363,10 @@ public sealed class BackupRepository : IDisposable
     )
     {
         List<DatedDescription> newest = await FindDescriptionsAsync(DateTimeOffset.MaxValue, static _ => { }, token);
-        SortedSet<Guid> predecessors = ClusterSuccession.FindPredecessors(cluster, description, newest);
+        SortedSet<Guid> related = ClusterSuccession.FindRelatedClusters(cluster, description, newest);
 
         ClusterDescription complete = description.Clone();
-        complete.Predecessors.AddRange(predecessors.Select(static id => id.ToString()));
+        complete.RelatedClusters.AddRange(related.Select(static id => id.ToString()));
         await GetDescriptions(cluster).AddIfChangedAsync(complete, now, token);
     }
 

@@ -109,6 +109,9 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
             }
         }
 
+        IEnumerable<string> uncheckedChains = selected.Names.Keys.Except(description.Names.Keys);
+        description.UncheckedChains.AddRange(uncheckedChains.Order(StringComparer.Ordinal));
+
         if (beforeLoss is null && guard is not null && !await guard.AllowsRemovalAsync(token))
         {
             // The loss has happened during these reads. The next update knows of it from its start.

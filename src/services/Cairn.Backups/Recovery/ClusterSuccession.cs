@@ -1,46 +1,41 @@
 namespace Cairn.Backups.Recovery;
 
 /// <summary>
-/// Orders the clusters that have continued each other's backups. Each cluster records its predecessors in its
-/// descriptions, because the other evidence does not last: backups expire, and a lost cluster can come back and write a
-/// description that is newer than those of its successor.
+/// Decides what the clusters that have shared backups can know about each other's credentials. It does not need to know
+/// which was recovered from which: a cluster is ignored only if it had stopped writing before the other one began.
 /// </summary>
 internal static class ClusterSuccession
 {
     /// <summary>
-    /// Returns the predecessors to record in a new description: those recorded before, and each cluster that has
-    /// described one of the same volumes or buckets first, together with its own predecessors.
+    /// Returns the related clusters to record in a new description: those recorded before, and each cluster that has
+    /// described one of the same volumes or buckets. The record outlasts their backups.
     /// </summary>
     /// <param name="newest">The newest description of each cluster in the target.</param>
-    public static SortedSet<Guid> FindPredecessors(
+    public static SortedSet<Guid> FindRelatedClusters(
         Guid cluster,
         ClusterDescription description,
         IEnumerable<DatedDescription> newest
     )
     {
-        SortedSet<Guid> predecessors = [];
+        SortedSet<Guid> related = [];
         foreach (DatedDescription other in newest)
         {
             if (other.Cluster == cluster)
             {
-                predecessors.UnionWith(other.Predecessors);
-                continue;
+                related.UnionWith(other.RelatedClusters);
             }
-
-            bool isSuccessor = other.IsSuccessorOf(cluster);
-            if (!isSuccessor && ListChains(other.Content).Intersect(ListChains(description)).Any())
+            else if (ListChains(other.Content).Intersect(ListChains(description)).Any())
             {
-                predecessors.Add(other.Cluster);
-                predecessors.UnionWith(other.Predecessors);
+                related.Add(other.Cluster);
             }
         }
 
-        return predecessors;
+        return related;
     }
 
     /// <summary>
-    /// Selects the descriptions that must confirm the credentials in the chosen one: those of its cluster's successors,
-    /// and any other that was written later.
+    /// Selects the descriptions that must confirm the credentials in the chosen one: a later one of the same cluster, and
+    /// that of each other cluster which has written since the chosen cluster began to.
     /// </summary>
     /// <param name="newest">The newest description of each related cluster.</param>
     /// <param name="destination">The cluster that is being recovered into.</param>
@@ -54,35 +49,24 @@ internal static class ClusterSuccession
 
         bool IsWitness(DatedDescription found)
         {
-            bool isSuccessor = found.IsSuccessorOf(chosen.Cluster);
-            if (found.Cluster == destination && chosen.Cluster != destination)
+            if (found.Cluster == chosen.Cluster)
             {
-                // Until it has continued the backups and described its own credentials, it may not have received any.
-                return isSuccessor && found.Content.S3 is not null;
+                return found.Written != chosen.Written;
             }
 
-            return isSuccessor || found.Written > chosen.Written;
-        }
-    }
+            // Until the destination has the same volumes or buckets and a policy for buckets, it may only not have
+            // received its credentials yet.
+            bool hasTakenOver = found.RelatedClusters.Contains(chosen.Cluster) && found.Content.S3 is not null;
+            if (found.Cluster == destination && !hasTakenOver)
+            {
+                return false;
+            }
 
-    /// <summary>Returns the lockouts that may concern the backups of a cluster.</summary>
-    /// <param name="newest">The newest description of each related cluster.</param>
-    public static LockoutHistory GetLockouts(Guid? cluster, IEnumerable<DatedDescription> newest)
-    {
-        List<LockoutState> states = [];
-        foreach (DatedDescription found in newest)
-        {
-            // A successor's lockout also concerns what the cluster has written afterward, if it has come back.
-            bool isSuccessor = cluster is not null && found.IsSuccessorOf(cluster.Value);
-            states.Add(
-                isSuccessor ? found.LastLockout with { Time = LockoutHistory.AfterAllBackups } : found.LastLockout
-            );
+            return found.Written >= chosen.FirstWritten;
         }
-
-        return new LockoutHistory(states);
     }
 
     /// <summary>Lists the chains of the volumes and buckets that a cluster has, or has had.</summary>
     private static IEnumerable<string> ListChains(ClusterDescription description) =>
-        description.Names.Keys.Concat(description.RemovedChains);
+        [.. description.Names.Keys, .. description.RemovedChains, .. description.UncheckedChains];
 }

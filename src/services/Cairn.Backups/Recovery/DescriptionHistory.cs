@@ -9,15 +9,23 @@ namespace Cairn.Backups.Recovery;
 internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written)
 {
     /// <summary>See <see cref="ClusterSuccession"/>.</summary>
-    public IEnumerable<Guid> Predecessors => DescriptionHistory.ParseClusterIds(Content.Predecessors);
+    public IEnumerable<Guid> RelatedClusters => DescriptionHistory.ParseClusterIds(Content.RelatedClusters);
 
-    public LockoutState LastLockout => new(Cluster, Content.S3LockoutId, Written);
+    /// <summary>When its cluster wrote its first description.</summary>
+    public required DateTimeOffset FirstWritten { get; init; }
+
+    /// <summary>When the damaged description was written whose place this one takes, or null if there is none.</summary>
+    public DateTimeOffset? DamagedWritten { get; init; }
+
+    /// <summary>A damaged description may have recorded any revocation, so it counts as a lockout.</summary>
+    public LockoutState LastLockout =>
+        DamagedWritten is null
+            ? new LockoutState(Cluster, Content.S3LockoutId, Written)
+            : new LockoutState(Cluster, LockoutState.UnknownId, DamagedWritten.Value);
 
     /// <summary>The last lockout before its S3 credentials were read, or null if it has none.</summary>
     public LockoutState? LockoutBeforeCredentials =>
         Content.S3 is null ? null : new LockoutState(Cluster, Content.S3.LockoutId, Written);
-
-    public bool IsSuccessorOf(Guid cluster) => Predecessors.Contains(cluster);
 
     /// <summary>Returns whether what it says about a backup's volume or bucket was found out after that backup.</summary>
     public bool IsNewerThan(BackupInfo backup)
@@ -60,6 +68,7 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
     {
         // A description that cannot be read is ignored, because its name may be forged.
         List<string> names = await ListAsync(token);
+        int listedCount = names.Count;
         ClusterDescription? newest = null;
         while (names.Count > 0 && newest is null)
         {
@@ -70,7 +79,8 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
             }
         }
 
-        if (description.Equals(newest))
+        bool isLastIntact = names.Count == listedCount;
+        if (isLastIntact && description.Equals(newest))
         {
             return;
         }
@@ -87,8 +97,9 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
         string path = $"{Directory}/{name}";
         await store.WriteAsync(path, codec.Encode(path, description.ToByteArray()), token);
 
-        // The previous one always stays, because a recovery falls back on it if the new one is damaged.
-        foreach (string expired in Retention.FindExpired([.. names], GetTimeMs))
+        // The previous one always stays, because a recovery falls back on it if the new one is damaged. The first one
+        // stays too, because its name shows when the cluster began to write.
+        foreach (string expired in Retention.FindExpired([.. names.Skip(1)], GetTimeMs))
         {
             await store.DeleteAsync($"{Directory}/{expired}", token);
         }
@@ -99,25 +110,30 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
     public async Task<DatedDescription?> FindAsync(DateTimeOffset time, Action<string> notify, CancellationToken token)
     {
         List<string> names = await ListAsync(token);
+        DateTimeOffset? damagedWritten = null;
         foreach (string name in names.Where(name => GetTimeMs(name) <= time.ToUnixTimeMilliseconds()).Reverse())
         {
             ClusterDescription? description = await TryReadAsync(name, token);
-            if (description is null)
+            if (description is not null)
             {
-                notify($"the description {Directory}/{name} is damaged, so an earlier one is used");
+                return new DatedDescription(cluster, description, GetTime(name))
+                {
+                    FirstWritten = names.Min(GetTime),
+                    DamagedWritten = damagedWritten,
+                };
             }
-            else
-            {
-                return new DatedDescription(
-                    cluster,
-                    description,
-                    DateTimeOffset.FromUnixTimeMilliseconds(GetTimeMs(name))
-                );
-            }
+
+            damagedWritten ??= GetTime(name);
+            notify(
+                $"the description {Directory}/{name} is damaged, so an earlier one is used; it may have recorded a "
+                    + "revocation in S3, so it counts as a lockout unless you delete it"
+            );
         }
 
         return null;
     }
+
+    private static DateTimeOffset GetTime(string name) => DateTimeOffset.FromUnixTimeMilliseconds(GetTimeMs(name));
 
     private static long GetTimeMs(string name) =>
         long.Parse(name[(SequenceDigits + 1)..], CultureInfo.InvariantCulture);

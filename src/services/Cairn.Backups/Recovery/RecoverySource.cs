@@ -64,9 +64,10 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
 
         // The destination's own description lacks whatever an unfinished recovery has not restored yet. A recovery from a
         // cluster that has no backups left has long been finished.
+        bool isDestinationDescribed = descriptions.Exists(found => found.Cluster == destination);
         DatedDescription? foreign = descriptions
             .Where(other => other.Cluster != destination)
-            .Where(other => backups.Exists(backup => backup.Cluster == other.Cluster))
+            .Where(other => !isDestinationDescribed || backups.Exists(backup => backup.Cluster == other.Cluster))
             .MaxBy(static d => d.Written);
         DatedDescription? requested = descriptions.Find(found => found.Cluster == options.Cluster);
         DatedDescription? chosen = requested ?? foreign ?? descriptions.MaxBy(static d => d.Written);
@@ -81,7 +82,7 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            Lockouts = ClusterSuccession.GetLockouts(chosen?.Cluster, newest),
+            Lockouts = LockoutHistory.From(newest),
             LaterStates = new(witnesses.Select(static found => found.Content.S3)),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
@@ -102,10 +103,10 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     {
         // The descriptions still relate two clusters when the backups of the earlier one have expired.
         HashSet<Guid>[] writersOfChains = [.. chains.Select(GetClusters)];
-        var successions = newest.Select(static found => found.Predecessors.Append(found.Cluster).ToHashSet());
+        var relatives = newest.Select(static found => found.RelatedClusters.Append(found.Cluster).ToHashSet());
 
         List<HashSet<Guid>> lineages = [];
-        foreach (HashSet<Guid> clusters in writersOfChains.Concat(successions))
+        foreach (HashSet<Guid> clusters in writersOfChains.Concat(relatives))
         {
             List<HashSet<Guid>> related = lineages.FindAll(clusters.Overlaps);
             lineages.RemoveAll(related.Contains);
