@@ -260,6 +260,38 @@ public sealed class RecoveryPlannerTests : IDisposable
         Assert.Equal(3, CountCredentials(await PlanAllAsync(new(), Guid.NewGuid(), lockoutId: 0)));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_damaged_description_counts_as_a_lockout_whatever_its_name_and_its_cluster(bool isOfOtherCluster)
+    {
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 2);
+        Guid cluster = isOfOtherCluster ? Guid.NewGuid() : LostCluster;
+        _store.Objects[$"clusters/{cluster}/0000009999-0000000000001"] = [];
+
+        Assert.Equal(0, CountCredentials(await PlanAllAsync(new(), Guid.NewGuid(), lockoutId: 0)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_lockout_concerns_a_returning_cluster_that_had_no_description_before(bool isDescribedLater)
+    {
+        Guid successor = Guid.NewGuid();
+        await CreateAsync(ChainId, day: 1);
+        await CreateAsync(ChainId, day: 2, successor);
+        await _repository.StoreDescriptionAsync(successor, new() { S3LockoutId = 7 }, GetTime(day: 2), default);
+        if (isDescribedLater)
+        {
+            await DescribeAsync(new ClusterDescription(), day: 3);
+        }
+
+        var source = await RecoverySource.ReadAsync(_repository, "/target", new(), Guid.NewGuid(), _ => { }, default);
+
+        Assert.True(source.Lockouts.HasLockoutSince(new LockoutState(LostCluster, LockoutId: 0, GetTime(day: 4))));
+    }
+
     [Fact]
     public async Task The_time_of_the_first_description_outlasts_the_retention()
     {
@@ -290,7 +322,8 @@ public sealed class RecoveryPlannerTests : IDisposable
     {
         LockoutState lockedOut = new(LostCluster, LockoutId: 7, GetTime(day: 2));
         LockoutState successor = new(Guid.NewGuid(), LockoutId: 0, GetTime(day: 4));
-        LockoutHistory history = new([lockedOut, successor]);
+        Dictionary<Guid, DateTimeOffset> beginnings = new() { [successor.Cluster!.Value] = successor.Time };
+        LockoutHistory history = new([lockedOut, successor]) { Beginnings = beginnings };
 
         Assert.True(history.HasLockoutSince(new LockoutState(LostCluster, LockoutId: 0, GetTime(day: 1))));
         Assert.False(history.HasLockoutSince(lockedOut with { Time = GetTime(day: 3) }));

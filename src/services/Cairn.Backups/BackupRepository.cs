@@ -333,10 +333,10 @@ public sealed class BackupRepository : IDisposable
     internal DescriptionHistory GetDescriptions(Guid cluster) => new(_store, _codec, cluster);
 
     /// <summary>Returns, for each cluster that has one, its newest intact description from a time or before.</summary>
-    /// <param name="notify">Receives a message for each damaged description.</param>
+    /// <param name="onDamaged">Receives the cluster and the path of each damaged description that is skipped.</param>
     internal async Task<List<DatedDescription>> FindDescriptionsAsync(
         DateTimeOffset time,
-        Action<string> notify,
+        Action<Guid, string> onDamaged,
         CancellationToken token
     )
     {
@@ -344,7 +344,8 @@ public sealed class BackupRepository : IDisposable
         List<string> names = await _store.ListAsync(DescriptionHistory.ParentDirectory, token);
         foreach (Guid cluster in DescriptionHistory.ParseClusterIds(names).Distinct())
         {
-            DatedDescription? found = await GetDescriptions(cluster).FindAsync(time, notify, token);
+            DescriptionHistory history = GetDescriptions(cluster);
+            DatedDescription? found = await history.FindAsync(time, path => onDamaged(cluster, path), token);
             if (found is not null)
             {
                 descriptions.Add(found);
@@ -362,8 +363,12 @@ public sealed class BackupRepository : IDisposable
         CancellationToken token
     )
     {
-        List<DatedDescription> newest = await FindDescriptionsAsync(DateTimeOffset.MaxValue, static _ => { }, token);
-        SortedSet<Guid> related = ClusterSuccession.FindRelatedClusters(cluster, description, newest);
+        List<DatedDescription> newest = await FindDescriptionsAsync(
+            DateTimeOffset.MaxValue,
+            static (_, _) => { },
+            token
+        );
+        SortedSet<Guid> related = ClusterRelations.FindRelatedClusters(cluster, description, newest);
 
         ClusterDescription complete = description.Clone();
         complete.RelatedClusters.AddRange(related.Select(static id => id.ToString()));

@@ -8,20 +8,13 @@ namespace Cairn.Backups.Recovery;
 /// <summary>A description, with its cluster and the time when it was written.</summary>
 internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written)
 {
-    /// <summary>See <see cref="ClusterSuccession"/>.</summary>
+    /// <summary>The other clusters that have described one of the same volumes or buckets.</summary>
     public IEnumerable<Guid> RelatedClusters => DescriptionHistory.ParseClusterIds(Content.RelatedClusters);
 
     /// <summary>When its cluster wrote its first description.</summary>
     public required DateTimeOffset FirstWritten { get; init; }
 
-    /// <summary>When the damaged description was written whose place this one takes, or null if there is none.</summary>
-    public DateTimeOffset? DamagedWritten { get; init; }
-
-    /// <summary>A damaged description may have recorded any revocation, so it counts as a lockout.</summary>
-    public LockoutState LastLockout =>
-        DamagedWritten is null
-            ? new LockoutState(Cluster, Content.S3LockoutId, Written)
-            : new LockoutState(Cluster, LockoutState.UnknownId, DamagedWritten.Value);
+    public LockoutState LastLockout => new(Cluster, Content.S3LockoutId, Written);
 
     /// <summary>The last lockout before its S3 credentials were read, or null if it has none.</summary>
     public LockoutState? LockoutBeforeCredentials =>
@@ -106,28 +99,23 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
     }
 
     /// <summary>Returns the newest intact description from a time or before, or null if there is none.</summary>
-    /// <param name="notify">Receives a message for each damaged description.</param>
-    public async Task<DatedDescription?> FindAsync(DateTimeOffset time, Action<string> notify, CancellationToken token)
+    /// <param name="onDamaged">Receives the path of each damaged description that would otherwise have been returned.</param>
+    public async Task<DatedDescription?> FindAsync(
+        DateTimeOffset time,
+        Action<string> onDamaged,
+        CancellationToken token
+    )
     {
         List<string> names = await ListAsync(token);
-        DateTimeOffset? damagedWritten = null;
         foreach (string name in names.Where(name => GetTimeMs(name) <= time.ToUnixTimeMilliseconds()).Reverse())
         {
             ClusterDescription? description = await TryReadAsync(name, token);
             if (description is not null)
             {
-                return new DatedDescription(cluster, description, GetTime(name))
-                {
-                    FirstWritten = names.Min(GetTime),
-                    DamagedWritten = damagedWritten,
-                };
+                return new DatedDescription(cluster, description, GetTime(name)) { FirstWritten = names.Min(GetTime) };
             }
 
-            damagedWritten ??= GetTime(name);
-            notify(
-                $"the description {Directory}/{name} is damaged, so an earlier one is used; it may have recorded a "
-                    + "revocation in S3, so it counts as a lockout unless you delete it"
-            );
+            onDamaged($"{Directory}/{name}");
         }
 
         return null;

@@ -4,7 +4,7 @@ using Cairn.Buckets.Records;
 namespace Cairn.Backups.Recovery;
 
 /// <summary>
-/// The credentials in the descriptions that follow the one being restored, as <see cref="ClusterSuccession"/> selects them.
+/// The credentials in the descriptions that <see cref="ClusterRelations.SelectWitnesses"/> has selected.
 /// There are many ways to revoke a credential, and none needs to be recognized: it is trusted only if every such
 /// description still has it, with the same rights.
 /// </summary>

@@ -6,16 +6,27 @@ internal sealed record LockoutHistory(IReadOnlyList<LockoutState> States)
 {
     public static readonly LockoutHistory Empty = new([]);
 
-    /// <summary>The time of each cluster's first description.</summary>
-    public IReadOnlyDictionary<Guid, DateTimeOffset> FirstWritten { get; init; } =
-        new Dictionary<Guid, DateTimeOffset>();
+    /// <summary>Whether a record is damaged. It may have shown any lockout, so nothing is trusted.</summary>
+    public bool IsIncomplete { get; init; }
+
+    /// <summary>When each cluster began to write to the target. A cluster without any description is missing.</summary>
+    public IReadOnlyDictionary<Guid, DateTimeOffset> Beginnings { get; init; } = new Dictionary<Guid, DateTimeOffset>();
 
     /// <param name="newest">The newest description of each cluster.</param>
-    public static LockoutHistory From(IReadOnlyList<DatedDescription> newest) =>
-        new([.. newest.Select(static found => found.LastLockout)])
+    public static LockoutHistory From(IReadOnlyList<DatedDescription> newest, IReadOnlyList<BackupInfo> backups)
+    {
+        Dictionary<Guid, DateTimeOffset> beginnings = [];
+        foreach (DatedDescription found in newest)
         {
-            FirstWritten = newest.ToDictionary(static found => found.Cluster, static found => found.FirstWritten),
-        };
+            IEnumerable<DateTimeOffset> backupTimes = backups
+                .Where(backup => backup.Cluster == found.Cluster)
+                .Select(static backup => backup.Created)
+                .OfType<DateTimeOffset>();
+            beginnings[found.Cluster] = backupTimes.Append(found.FirstWritten).Min();
+        }
+
+        return new LockoutHistory([.. newest.Select(static found => found.LastLockout)]) { Beginnings = beginnings };
+    }
 
     /// <summary>Adds the present state of the cluster that is being restored into.</summary>
     public LockoutHistory WithDestination(Guid cluster, ulong lockoutId) =>
@@ -26,7 +37,8 @@ internal sealed record LockoutHistory(IReadOnlyList<LockoutState> States)
 
     /// <summary>Returns whether a lockout may have revoked something that was backed up.</summary>
     /// <param name="backedUp">The state of its cluster at the time of its backup.</param>
-    public bool HasLockoutSince(LockoutState backedUp) => States.Any(state => MayHaveRevoked(state, backedUp));
+    public bool HasLockoutSince(LockoutState backedUp) =>
+        IsIncomplete || States.Any(state => MayHaveRevoked(state, backedUp));
 
     private bool MayHaveRevoked(LockoutState state, LockoutState backedUp)
     {
@@ -35,18 +47,21 @@ internal sealed record LockoutHistory(IReadOnlyList<LockoutState> States)
             return state.Time >= backedUp.Time && state.LockoutId != backedUp.LockoutId;
         }
 
-        // Another cluster may already have had the same credentials and buckets at any of its lockouts. The backup
-        // still has them if its own cluster has come back afterward.
-        bool isAfterFirstDescription =
-            FirstWritten.TryGetValue(backedUp.Cluster ?? Guid.Empty, out DateTimeOffset first) && state.Time >= first;
-        return state.LockoutId != 0 && (state.Time >= backedUp.Time || isAfterFirstDescription);
+        if (state.LockoutId == 0)
+        {
+            return false;
+        }
+
+        // Another cluster may have had the same credentials and buckets, unless it is known to have stopped before the
+        // backup's cluster began. The time of the backup itself proves nothing, because a lost cluster can come back.
+        bool hasStoppedEarlier =
+            Beginnings.TryGetValue(backedUp.Cluster ?? Guid.Empty, out DateTimeOffset beginning)
+            && state.Time < beginning;
+        return !hasStoppedEarlier;
     }
 }
 
 /// <summary>The last lockout of a cluster's S3 gateways at some time.</summary>
 /// <param name="LockoutId">Zero if there had been none.</param>
-internal readonly record struct LockoutState(Guid? Cluster, ulong LockoutId, DateTimeOffset Time)
-{
-    /// <summary>Stands for a lockout that may or may not have happened.</summary>
-    public const ulong UnknownId = ulong.MaxValue;
-}
+/// <param name="Time">When this was observed, which can be long after the lockout.</param>
+internal readonly record struct LockoutState(Guid? Cluster, ulong LockoutId, DateTimeOffset Time);

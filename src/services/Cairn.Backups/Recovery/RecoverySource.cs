@@ -47,9 +47,25 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         Dictionary<string, BackupInfo[]> chains = backups
             .GroupBy(static backup => backup.Chain)
             .ToDictionary(static chain => chain.Key, static chain => chain.ToArray());
-        List<DatedDescription> newest = await repository.FindDescriptionsAsync(DateTimeOffset.MaxValue, notify, token);
+        List<(Guid Cluster, string Path)> damaged = [];
+        List<DatedDescription> newest = await repository.FindDescriptionsAsync(
+            DateTimeOffset.MaxValue,
+            (cluster, path) => damaged.Add((cluster, path)),
+            token
+        );
         HashSet<Guid> lineage = SelectLineage([.. chains.Values], newest, options.Cluster);
-        newest.RemoveAll(found => !lineage.Contains(found.Cluster));
+
+        // Only an intact description can show that a cluster is unrelated.
+        HashSet<Guid> unrelated = [.. newest.Select(static found => found.Cluster).Except(lineage)];
+        newest.RemoveAll(found => unrelated.Contains(found.Cluster));
+        damaged.RemoveAll(found => unrelated.Contains(found.Cluster));
+        foreach ((_, string path) in damaged)
+        {
+            notify(
+                $"the description {path} is damaged; it may have recorded a revocation in S3, "
+                    + "so it counts as a lockout unless you delete it"
+            );
+        }
 
         // The backups of release 0.1 do not name their cluster, so they count for any.
         var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
@@ -58,31 +74,26 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         List<DatedDescription> descriptions = newest;
         if (options.At is not null)
         {
-            descriptions = await repository.FindDescriptionsAsync(options.At.Value, notify, token);
+            descriptions = await repository.FindDescriptionsAsync(
+                options.At.Value,
+                (_, path) => notify($"the description {path} is damaged, so it is not used"),
+                token
+            );
             descriptions.RemoveAll(found => !lineage.Contains(found.Cluster));
         }
 
-        // The destination's own description lacks whatever an unfinished recovery has not restored yet. A recovery from a
-        // cluster that has no backups left has long been finished.
-        bool isDestinationDescribed = descriptions.Exists(found => found.Cluster == destination);
-        DatedDescription? foreign = descriptions
-            .Where(other => other.Cluster != destination)
-            .Where(other => !isDestinationDescribed || backups.Exists(backup => backup.Cluster == other.Cluster))
-            .MaxBy(static d => d.Written);
-        DatedDescription? requested = descriptions.Find(found => found.Cluster == options.Cluster);
-        DatedDescription? chosen = requested ?? foreign ?? descriptions.MaxBy(static d => d.Written);
-
+        DatedDescription? chosen = Choose(descriptions, backups, options.Cluster, destination);
         foreach (DatedDescription earlier in descriptions.Where(other => other.Written < chosen?.Written))
         {
             NotifyOfOmissions(earlier, chosen!.Content, notify);
         }
 
-        var witnesses = chosen is null ? [] : ClusterSuccession.SelectWitnesses(chosen, newest, destination);
+        var witnesses = chosen is null ? [] : ClusterRelations.SelectWitnesses(chosen, newest, destination);
         IEnumerable<string> unlisted = chosen?.Content.Names.Keys.Except(chains.Keys) ?? [];
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            Lockouts = LockoutHistory.From(newest),
+            Lockouts = LockoutHistory.From(newest, backups) with { IsIncomplete = damaged.Count > 0 },
             LaterStates = new(witnesses.Select(static found => found.Content.S3)),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
@@ -92,6 +103,34 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>
     public bool IsRemoved(BackupInfo backup) =>
         AllDescriptions.Any(found => found.IsNewerThan(backup) && found.Content.RemovedChains.Contains(backup.Chain));
+
+    /// <summary>Chooses the description to restore: that of the requested cluster, or else the newest suitable one.</summary>
+    private static DatedDescription? Choose(
+        List<DatedDescription> descriptions,
+        List<BackupInfo> backups,
+        Guid? requestedCluster,
+        Guid destination
+    )
+    {
+        DatedDescription? requested = descriptions.Find(found => found.Cluster == requestedCluster);
+        if (requested is not null)
+        {
+            return requested;
+        }
+
+        DatedDescription? own = descriptions.Find(found => found.Cluster == destination);
+        if (own is null)
+        {
+            return descriptions.MaxBy(static found => found.Written);
+        }
+
+        // The destination's own description lacks whatever an unfinished recovery has not restored yet. A recovery from a
+        // cluster that has no backups left has long been finished.
+        DatedDescription? foreign = descriptions
+            .Where(other => other.Cluster != destination && backups.Exists(backup => backup.Cluster == other.Cluster))
+            .MaxBy(static other => other.Written);
+        return foreign ?? own;
+    }
 
     /// <summary>Returns the IDs of a cluster and of those that have continued its chains, or whose chains it has.</summary>
     /// <param name="wanted">One of those IDs. If it is null, all clusters in the target must be related.</param>

@@ -4,7 +4,7 @@ namespace Cairn.Backups.Recovery;
 /// Decides what the clusters that have shared backups can know about each other's credentials. It does not need to know
 /// which was recovered from which: a cluster is ignored only if it had stopped writing before the other one began.
 /// </summary>
-internal static class ClusterSuccession
+internal static class ClusterRelations
 {
     /// <summary>
     /// Returns the related clusters to record in a new description: those recorded before, and each cluster that has
@@ -54,10 +54,10 @@ internal static class ClusterSuccession
                 return found.Written != chosen.Written;
             }
 
-            // Until the destination has the same volumes or buckets and a policy for buckets, it may only not have
-            // received its credentials yet.
-            bool hasTakenOver = found.RelatedClusters.Contains(chosen.Cluster) && found.Content.S3 is not null;
-            if (found.Cluster == destination && !hasTakenOver)
+            // A credential that the destination lacks may simply not have been restored yet. That is no longer assumed
+            // once it has some of the same volumes or buckets, and a policy for buckets.
+            bool isInService = found.RelatedClusters.Contains(chosen.Cluster) && found.Content.S3 is not null;
+            if (found.Cluster == destination && !isInService)
             {
                 return false;
             }
