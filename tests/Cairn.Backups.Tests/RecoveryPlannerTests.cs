@@ -292,6 +292,22 @@ public sealed class RecoveryPlannerTests : IDisposable
         Assert.True(source.Lockouts.HasLockoutSince(new LockoutState(LostCluster, LockoutId: 0, GetTime(day: 4))));
     }
 
+    [Theory]
+    [InlineData(0, 3)]
+    [InlineData(7, 0)]
+    public async Task A_lockout_counts_even_in_a_cluster_that_seems_unrelated(ulong lockoutId, int expected)
+    {
+        Guid other = Guid.NewGuid();
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(DescribeCredentials(lockoutId: 0), day: 2);
+        await CreateAsync("fedcba9876543210", day: 3, other);
+        await _repository.StoreDescriptionAsync(other, new() { S3LockoutId = lockoutId }, GetTime(day: 3), default);
+
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(new() { Cluster = LostCluster }, Guid.NewGuid(), 0);
+
+        Assert.Equal(expected, CountCredentials(steps));
+    }
+
     [Fact]
     public async Task The_time_of_the_first_description_outlasts_the_retention()
     {

@@ -333,10 +333,10 @@ public sealed class BackupRepository : IDisposable
     internal DescriptionHistory GetDescriptions(Guid cluster) => new(_store, _codec, cluster);
 
     /// <summary>Returns, for each cluster that has one, its newest intact description from a time or before.</summary>
-    /// <param name="onDamaged">Receives the cluster and the path of each damaged description that is skipped.</param>
+    /// <param name="onDamaged">Receives the path of each damaged description that is skipped.</param>
     internal async Task<List<DatedDescription>> FindDescriptionsAsync(
         DateTimeOffset time,
-        Action<Guid, string> onDamaged,
+        Action<string> onDamaged,
         CancellationToken token
     )
     {
@@ -344,8 +344,7 @@ public sealed class BackupRepository : IDisposable
         List<string> names = await _store.ListAsync(DescriptionHistory.ParentDirectory, token);
         foreach (Guid cluster in DescriptionHistory.ParseClusterIds(names).Distinct())
         {
-            DescriptionHistory history = GetDescriptions(cluster);
-            DatedDescription? found = await history.FindAsync(time, path => onDamaged(cluster, path), token);
+            DatedDescription? found = await GetDescriptions(cluster).FindAsync(time, onDamaged, token);
             if (found is not null)
             {
                 descriptions.Add(found);
@@ -363,11 +362,7 @@ public sealed class BackupRepository : IDisposable
         CancellationToken token
     )
     {
-        List<DatedDescription> newest = await FindDescriptionsAsync(
-            DateTimeOffset.MaxValue,
-            static (_, _) => { },
-            token
-        );
+        List<DatedDescription> newest = await FindDescriptionsAsync(DateTimeOffset.MaxValue, static _ => { }, token);
         SortedSet<Guid> related = ClusterRelations.FindRelatedClusters(cluster, description, newest);
 
         ClusterDescription complete = description.Clone();

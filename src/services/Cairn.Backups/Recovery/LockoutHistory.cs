@@ -1,6 +1,6 @@
 namespace Cairn.Backups.Recovery;
 
-/// <summary>What a restore knows about the lockouts of the S3 gateways, in the clusters that have shared its backups.</summary>
+/// <summary>What a restore knows about the lockouts of the S3 gateways, in all clusters that have used its target.</summary>
 /// <param name="States">The last lockout of each cluster, as the target or the cluster itself reports it.</param>
 internal sealed record LockoutHistory(IReadOnlyList<LockoutState> States)
 {

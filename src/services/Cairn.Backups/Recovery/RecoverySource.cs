@@ -47,25 +47,26 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         Dictionary<string, BackupInfo[]> chains = backups
             .GroupBy(static backup => backup.Chain)
             .ToDictionary(static chain => chain.Key, static chain => chain.ToArray());
-        List<(Guid Cluster, string Path)> damaged = [];
+        List<string> damaged = [];
         List<DatedDescription> newest = await repository.FindDescriptionsAsync(
             DateTimeOffset.MaxValue,
-            (cluster, path) => damaged.Add((cluster, path)),
+            damaged.Add,
             token
         );
-        HashSet<Guid> lineage = SelectLineage([.. chains.Values], newest, options.Cluster);
-
-        // Only an intact description can show that a cluster is unrelated.
-        HashSet<Guid> unrelated = [.. newest.Select(static found => found.Cluster).Except(lineage)];
-        newest.RemoveAll(found => unrelated.Contains(found.Cluster));
-        damaged.RemoveAll(found => unrelated.Contains(found.Cluster));
-        foreach ((_, string path) in damaged)
+        foreach (string path in damaged)
         {
             notify(
                 $"the description {path} is damaged; it may have recorded a revocation in S3, "
                     + "so it counts as a lockout unless you delete it"
             );
         }
+
+        // A cluster can restore from the target without leaving a trace in it, so even one that seems unrelated may have
+        // had the same credentials and buckets at its lockout.
+        LockoutHistory lockouts = LockoutHistory.From(newest, backups) with { IsIncomplete = damaged.Count > 0 };
+
+        HashSet<Guid> lineage = SelectLineage([.. chains.Values], newest, options.Cluster);
+        newest.RemoveAll(found => !lineage.Contains(found.Cluster));
 
         // The backups of release 0.1 do not name their cluster, so they count for any.
         var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
@@ -76,7 +77,7 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         {
             descriptions = await repository.FindDescriptionsAsync(
                 options.At.Value,
-                (_, path) => notify($"the description {path} is damaged, so it is not used"),
+                path => notify($"the description {path} is damaged, so it is not used"),
                 token
             );
             descriptions.RemoveAll(found => !lineage.Contains(found.Cluster));
@@ -93,7 +94,7 @@ internal sealed record RecoverySource(string Url, BackupListing Points, DatedDes
         return new RecoverySource(url, points, chosen)
         {
             AllDescriptions = descriptions,
-            Lockouts = LockoutHistory.From(newest, backups) with { IsIncomplete = damaged.Count > 0 },
+            Lockouts = lockouts,
             LaterStates = new(witnesses.Select(static found => found.Content.S3)),
             Destination = destination,
             EmptiedChains = await SelectEmptiedAsync(repository, unlisted, token),
