@@ -26,9 +26,6 @@ public sealed class RecoveryHistoryTests
     {
         public Guid Id { get; } = Guid.NewGuid();
 
-        /// <summary>The clusters that this one was recovered from, directly or through others.</summary>
-        public HashSet<ModelCluster> Ancestors { get; } = [];
-
         public SortedSet<string> Keys { get; } = [];
 
         public ulong LockoutId { get; set; }
@@ -186,12 +183,12 @@ public sealed class RecoveryHistoryTests
             if (isIntoNewCluster)
             {
                 destination.Keys.UnionWith(restored);
-                destination.Ancestors.UnionWith([origin, .. origin.Ancestors]);
                 _clusters.Add(destination);
             }
 
-            IEnumerable<string> revoked = _clusters
-                .Where(cluster => cluster == origin || cluster.Ancestors.Contains(origin))
+            // This includes every cluster that was recovered from the origin, and any other that began after it.
+            IEnumerable<string> revoked = _described
+                .SkipWhile(cluster => cluster != origin)
                 .SelectMany(static cluster => cluster.RecordedRevocations);
             string revived = string.Join(", ", restored.Intersect(revoked));
             Assert.True(revived == "", $"seed {seed}, day {_day}: the recovery has revived {revived}");
