@@ -14,6 +14,7 @@ from units import GIB, MIB
 VOLUME_BYTES = 256 * MIB
 STORE_BYTES = 6 * GIB  # The total of all OSDs in a cluster.
 SERVER_TIMEOUT_SECONDS = 120
+FIO_TIMEOUT_SECONDS = 1800
 
 # A gRPC message starts with a compression flag and its length, so five zeros are an empty request.
 GRPC_HEADER_BYTES = 5
@@ -30,35 +31,45 @@ class Load:
     in_flight: int
     span: int = VOLUME_BYTES  # The load uses this many bytes at the start of the volume.
 
+    @property
+    def is_write(self):
+        return self.pattern.endswith("write")
+
+
+def run_fio(directory, load, options, variables=()):
+    """Runs fio, and returns the part of its report for the load's direction. The variables have the form NAME=VALUE."""
+    # fio writes files to its working directory.
+    command = ["env", "-C", directory, *variables, "fio", "--name=v"]
+    command += [f"--rw={load.pattern}", f"--bs={load.size}", f"--iodepth={load.in_flight}", f"--size={load.span}"]
+    command += ["--randrepeat=0", "--output-format=json"]
+    output = run(*command, *options, timeout=FIO_TIMEOUT_SECONDS)
+    return parse_fio_job(output)["write" if load.is_write else "read"]
+
 
 class DefaultPath:
     """A cluster with one volume, and the NBD server through which fio uses it."""
 
     name = "cairn"
 
-    def __init__(self, bin_dir, directory, erasure):
+    def __init__(self, bin_dir, directory, erasure, volume_bytes=VOLUME_BYTES, store_bytes=STORE_BYTES):
         osds = 6 if erasure else 3
         settings = [
             "ms_mode=secure",
             "ms_local_sockets=false",
-            f"osd_store_size={STORE_BYTES // osds}",
+            f"osd_store_size={store_bytes // osds}",
             "balancer_interval=1h",
         ]
         self.cluster = Cairn(bin_dir, directory, osds=osds, settings=settings, erasure=erasure)
         self.directory = self.cluster.directory
         self.socket = self.directory / "nbd.sock"
+        self.volume_bytes = volume_bytes
         self.server = None
-        self.admin_addresses = []
 
     def start(self):
-        """Creates the cluster and fills its volume. Afterward, no cache has any of the data."""
+        """Creates the cluster and its volume, which is empty."""
         self.cluster.start()
-        self.cluster.command("volume", "create", "bench/v", VOLUME_BYTES)
+        self.cluster.command("volume", "create", "bench/v", self.volume_bytes)
         self._start_server()
-        self.run_once(Load("write", MIB, 4))
-        self._empty_caches()
-        osd_map = self.cluster.query("osd", "dump")
-        self.admin_addresses = [osd["admin_address"] for osd in osd_map["osds"]]
 
     def stop(self):
         if self.server:
@@ -66,22 +77,33 @@ class DefaultPath:
             self.server.wait()
         self.cluster.stop()
 
-    def run_once(self, load):
-        """Reads or writes each block of the load's span once."""
-        self._fio(load)
+    def run_once(self, load, *options):
+        """Reads or writes each block of the load's span once, and returns fio's report."""
+        engine = ["--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}"]
+        return run_fio(self.directory, load, [*engine, *options])
 
     def run_for(self, load, seconds):
         """Returns the number of operations, their rate, and the CPU time that the daemons used meanwhile."""
         cpu_before = self._cpu_seconds()
-        report = self._fio(load, "--time_based", f"--runtime={round(seconds * 1000)}ms", seconds=seconds)
+        report = self.run_once(load, "--time_based", f"--runtime={round(seconds * 1000)}ms")
         cpu_used = self._cpu_seconds() - cpu_before
         return {"ops": report["total_ios"], "ops_per_s": report["iops"], "cpu_s": cpu_used}
+
+    def empty_caches(self):
+        """Restarts the OSDs, and drops their stores from the page cache meanwhile."""
+        osds = [f"osd.{number}" for number in range(self.cluster.osds)]
+        self.cluster.command("dev", "stop", *osds, "--dir", self.directory)
+        for osd in osds:
+            with open(self.directory / osd / "block", "rb") as store:
+                os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        self.cluster.command("dev", "start", *osds, "--dir", self.directory)
+        self.cluster.wait_clean()
 
     def allocated_bytes(self):
         """Returns the bytes that all OSDs have allocated on the managed heap since they started."""
         total = 0
-        for address in self.admin_addresses:
-            status = self._osd_status(address)
+        for osd in self.cluster.query("osd", "dump")["osds"]:
+            status = self._osd_status(osd["admin_address"])
             usage = protobuf_fields.find(status, USAGE_FIELD)
             total += protobuf_fields.find(usage, ALLOCATED_BYTES_FIELD)
         return total
@@ -104,27 +126,6 @@ class DefaultPath:
             if self.server.poll() is not None or time.monotonic() > deadline:
                 raise BenchError(f"{executable} did not start: {log_path.read_text()}")
             time.sleep(0.05)
-
-    def _empty_caches(self):
-        """Restarts the OSDs, and drops their stores from the page cache meanwhile."""
-        osds = [f"osd.{number}" for number in range(self.cluster.osds)]
-        self.cluster.command("dev", "stop", *osds, "--dir", self.directory)
-        for osd in osds:
-            with open(self.directory / osd / "block", "rb") as store:
-                os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        self.cluster.command("dev", "start", *osds, "--dir", self.directory)
-        self.cluster.wait_clean()
-
-    def _fio(self, load, *options, seconds=0):
-        """Runs fio, and returns the part of its report for the load's direction."""
-        # fio writes files to its working directory.
-        command = ["env", "-C", self.directory, "fio", "--name=v"]
-        command += ["--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}"]
-        command += [f"--rw={load.pattern}", f"--bs={load.size}", f"--iodepth={load.in_flight}", f"--size={load.span}"]
-        command += ["--randrepeat=0", "--output-format=json"]
-        output = run(*command, *options, timeout=seconds + 300)
-        direction = load.pattern.removeprefix("rand")
-        return parse_fio_job(output)[direction]
 
     def _cpu_seconds(self):
         """Returns the CPU time that the NBD server and the cluster's daemons have used."""

@@ -159,6 +159,11 @@ def describe_verdict(is_met):
     return "met" if is_met else "MISSED"
 
 
+def describe_goal(ratio, goal):
+    """Returns a goal that is a minimum, and whether the ratio is within 10 % of it."""
+    return f"{goal}: {describe_verdict(ratio >= 0.9 * goal)}"
+
+
 def log(text):
     """Prints progress to standard error, separately from the results."""
     print(text, file=sys.stderr, flush=True)

@@ -1,179 +1,98 @@
-"""Compares volumes with Ceph's RBD.
+"""Compares volumes on the default path (fio, cairn-nbd, TLS over TCP) with Ceph's RBD (fio and librbd).
 
-The same workloads run on 2 GiB of prewritten data, through Cairn's library, through NBD, and through fio's rbd engine.
+Each system gets a fresh cluster and a volume that has been written once. Ceph does not encrypt by default, so it does
+so only for the large transfers, where encryption is most of the cost.
 """
 import statistics
-import subprocess
 import tempfile
-import time
+from collections import defaultdict
 from dataclasses import dataclass
 from pathlib import Path
 
-from processes import BenchError, describe_verdict, install_packages, log, parse_fio_job, run
+from default_path import DefaultPath, Load
+from processes import describe_goal, install_packages, log
+from rbd import Rbd
 from units import GIB, KIB, MIB
 
 VOLUME_BYTES = 2 * GIB
-# NBD must reach this share of the library's rate.
-NBD_TARGET_RATIO = 0.75
-FILL_SECONDS = 15
-# A longer warm-up would fill the caches that reads are meant to miss.
-READ_WARM_UP_SECONDS = 1
+STORE_BYTES = 24 * GIB  # The total of all OSDs in a cluster.
+FILL = Load("write", MIB, 8, VOLUME_BYTES)
 
 
 @dataclass(frozen=True)
 class VolumeWorkload:
     title: str
-    kind: str
-    pattern: str
-    size: int
-    in_flight: int
-    target_ratio: float  # The target for the library's rate divided by that of RBD.
+    load: Load
+    goal: float  # The goal for Cairn's rate divided by that of RBD.
+    erasure: bool = False
+    is_ceph_secure: bool = False
 
 
+# The reads come first, while the volume is not fragmented.
 WORKLOADS = [
-    VolumeWorkload("4 KiB random write, 16 in flight", "write", "random", 4 * KIB, 16, 8),
-    VolumeWorkload("4 KiB random write, 1 in flight", "write", "random", 4 * KIB, 1, 4),
-    VolumeWorkload("4 KiB random read from disk, 16 in flight", "read", "random", 4 * KIB, 16, 4),
-    VolumeWorkload("4 KiB random read from disk, 1 in flight", "read", "random", 4 * KIB, 1, 3),
-    VolumeWorkload("1 MiB sequential write, 4 in flight", "write", "sequential", MIB, 4, 2),
-    VolumeWorkload("1 MiB sequential read, 4 in flight", "read", "sequential", MIB, 4, 2),
+    VolumeWorkload("4 KiB read from disk, 16 in flight", Load("randread", 4 * KIB, 16, VOLUME_BYTES), 3),
+    VolumeWorkload("4 KiB read from disk, 1 in flight", Load("randread", 4 * KIB, 1, VOLUME_BYTES), 1.5),
+    VolumeWorkload("1 MiB read from disk, both encrypting", Load("read", MIB, 4, VOLUME_BYTES), 1.2, is_ceph_secure=True),
+    VolumeWorkload("1 MiB write, both encrypting", Load("write", MIB, 4, VOLUME_BYTES), 1.3, is_ceph_secure=True),
+    VolumeWorkload("4 KiB write, 16 in flight", Load("randwrite", 4 * KIB, 16, VOLUME_BYTES), 6),
+    VolumeWorkload("4 KiB write, 1 in flight", Load("randwrite", 4 * KIB, 1, VOLUME_BYTES), 4.5),
+    VolumeWorkload("4+2: 4 KiB sequential write, 16 in flight", Load("write", 4 * KIB, 16, VOLUME_BYTES), 2, erasure=True),
+    VolumeWorkload("4+2: 64 KiB sequential write, 16 in flight", Load("write", 64 * KIB, 16, VOLUME_BYTES), 1.5, erasure=True),
 ]
-FILL = VolumeWorkload("fill", "write", "sequential", MIB, 16, 0)
 
 
-class Rbd:
-    """fio's rbd engine, an in-process library like Cairn's. The RBD cache is disabled for equal durability."""
-
-    name = "rbd"
-
-    def __init__(self, ceph):
-        self.ceph = ceph
-        ceph.settings.append("rbd cache = false")
-
-    def start(self):
-        self.ceph.start()
-        run("rbd", "-c", self.ceph.conf, "create", "--size", f"{VOLUME_BYTES // MIB}M", "bench/v")
-
-    def measure(self, workload, seconds, warm_up):
-        engine = ["--ioengine=rbd", "--clientname=admin", "--pool=bench", "--rbdname=v"]
-        return _run_fio(workload, seconds, warm_up, engine, variables=[f"CEPH_CONF={self.ceph.conf}"])
-
-    def stop(self):
-        self.ceph.stop()
-
-
-class Library:
-    """`cairn volume bench`: the performance of an application that opens a volume in its own process."""
-
-    name = "library"
-
-    def __init__(self, cairn):
-        self.cairn = cairn
-
-    def start(self):
-        self.cairn.start()
-        self.cairn.command("volume", "create", "bench/v", VOLUME_BYTES)
-
-    def measure(self, workload, seconds, warm_up):
-        options = ["--op-size", workload.size, "-t", workload.in_flight, "--pattern", workload.pattern]
-        options += ["--duration", f"{seconds}s", "--warm-up", f"{warm_up}s"]
-        if workload.kind == "write":
-            options.append("--yes-i-really-mean-it")
-        report = self.cairn.query("volume", "bench", workload.kind, "bench/v", *options)
-        if report["errors"]:
-            raise BenchError(f"cairn volume bench: {report.get('first_error')}")
-        return report["ops_per_second"]
-
-    def stop(self):
-        self.cairn.stop()
-
-
-class Nbd(Library):
-    """fio's nbd engine, through cairn-nbd and a Unix socket."""
-
-    name = "nbd"
-
-    def start(self):
-        super().start()
-        self.socket = self.cairn.directory / "nbd.sock"
-        executable = Path(self.cairn.executable).with_name("cairn-nbd")
-        command = [executable, "--conf", self.cairn.directory / "cairn.conf", "--socket", self.socket]
-        self.server = subprocess.Popen(command, stderr=subprocess.DEVNULL)
-        while not self.socket.exists():
-            time.sleep(0.05)
-
-    def measure(self, workload, seconds, warm_up):
-        engine = ["--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}"]
-        return _run_fio(workload, seconds, warm_up, engine)
-
-    def stop(self):
-        self.server.terminate()
-        self.server.wait()
-        super().stop()
-
-
-def compare(create_sides, rounds, seconds, warm_up):
-    """Runs each side in turn on a fresh cluster. Returns the operations per second by workload and side."""
+def compare(bin_dir, options):
+    """Runs the clusters in turn. Returns the operations per second of each round, by workload and system."""
     install_packages(["fio", "ceph-common"], ["fio", "rbd"])
-    results = {}
-    for number in range(rounds):
-        for side in create_sides():
-            log(f"round {number + 1} of {rounds}: {side.name}")
-            _measure_side(side, seconds, warm_up, results)
-    return results
+    rates = {workload.title: defaultdict(list) for workload in WORKLOADS}
+    for number in range(options.rounds):
+        log(f"volumes, round {number + 1} of {options.rounds}")
+        for erasure in (False, True):
+            _compare_pool_type(bin_dir, erasure, options, rates)
+    return rates
 
 
-def print_table(results):
-    print(f"{'workload':<42} {'library':>9} {'NBD':>9} {'rbd':>9}   library / rbd           NBD / library")
+def print_table(rates):
+    print(f"{'volumes on the default path, operations per second':<52} {'Cairn':>9} {'Ceph':>9} {'ratio':>6}  goal")
     for workload in WORKLOADS:
-        rates = results[workload.title]
-        library = statistics.median(rates["library"])
-        nbd = statistics.median(rates["nbd"])
-        rbd = statistics.median(rates["rbd"])
-
-        library_ratio = library / rbd
-        library_verdict = describe_verdict(library_ratio >= workload.target_ratio)
-        nbd_ratio = nbd / library
-        nbd_verdict = describe_verdict(nbd_ratio >= NBD_TARGET_RATIO)
-        print(
-            f"{workload.title:<42} {library:>9,.0f} {nbd:>9,.0f} {rbd:>9,.0f}"
-            f"   {library_ratio:>5.1f}x (target {workload.target_ratio}x: {library_verdict})"
-            f"   {nbd_ratio:>4.2f} (target {NBD_TARGET_RATIO}: {nbd_verdict})"
-        )
+        ours = statistics.median(rates[workload.title][DefaultPath.name])
+        theirs = statistics.median(rates[workload.title][Rbd.name])
+        ratio = ours / theirs
+        print(f"{workload.title:<52} {ours:>9,.0f} {theirs:>9,.0f} {ratio:>6.2f}  {describe_goal(ratio, workload.goal)}")
 
 
-def _measure_side(side, seconds, warm_up, results):
-    """Runs all workloads on one side, and appends each rate to results[title][side.name]."""
+def _compare_pool_type(bin_dir, erasure, options, rates):
+    workloads = [workload for workload in WORKLOADS if workload.erasure == erasure]
+    sizes = {"volume_bytes": VOLUME_BYTES, "store_bytes": STORE_BYTES}
+    with tempfile.TemporaryDirectory(prefix="cairn-vs-rbd-", dir=options.dir) as directory:
+        _measure_side(DefaultPath(bin_dir, Path(directory, "cairn"), erasure, **sizes), workloads, options, rates)
+
+    for is_secure in (True, False):
+        selected = [workload for workload in workloads if workload.is_ceph_secure == is_secure]
+        if not selected:
+            continue
+        with tempfile.TemporaryDirectory(prefix="cairn-vs-rbd-", dir=options.dir) as directory:
+            _measure_side(Rbd(Path(directory, "ceph"), erasure, is_secure, **sizes), selected, options, rates)
+
+
+def _measure_side(side, workloads, options, rates):
+    """Runs workloads on one system, and appends each rate to rates[title][side.name]."""
     try:
         side.start()
-        side.measure(FILL, FILL_SECONDS, warm_up=0)
-        for workload in WORKLOADS:
-            if workload.kind == "read":
-                _drop_page_cache()
-                rate = side.measure(workload, seconds, READ_WARM_UP_SECONDS)
-            else:
-                rate = side.measure(workload, seconds, warm_up)
-            rates = results.setdefault(workload.title, {})
-            rates.setdefault(side.name, []).append(rate)
+        side.run_once(FILL)
+        for workload in workloads:
+            log(f"  {side.name}: {workload.title}")
+            rates[workload.title][side.name].append(_measure(side, workload.load, options))
     finally:
         side.stop()
 
 
-def _drop_page_cache():
-    run("sync")
-    Path("/proc/sys/vm/drop_caches").write_text("3")
+def _measure(side, load, options):
+    """Returns the operations per second."""
+    runtime = f"--runtime={round(options.seconds * 1000)}ms"
+    if load.is_write:
+        return side.run_once(load, runtime, "--time_based", f"--ramp_time={options.warm_up}")["iops"]
 
-
-def _run_fio(workload, seconds, warm_up, engine_options, variables=()):
-    """Returns the operations per second. The variables are added to fio's environment, and have the form NAME=VALUE."""
-    mode = workload.kind
-    if workload.pattern == "random":
-        mode = f"rand{mode}"
-    options = [f"--rw={mode}", f"--bs={workload.size}", f"--iodepth={workload.in_flight}", f"--size={VOLUME_BYTES}"]
-    options += ["--time_based", f"--runtime={seconds}", f"--ramp_time={warm_up}"]
-    options += ["--output-format=json", "--norandommap", "--randrepeat=0"]
-    # fio writes files to its working directory.
-    with tempfile.TemporaryDirectory() as directory:
-        command = ["env", "-C", directory, *variables, "fio", "--name=v", *engine_options, *options]
-        output = run(*command, timeout=seconds + warm_up + 120)
-    return parse_fio_job(output)[workload.kind]["iops"]
+    # No block is read twice, so that all of them come from the disk.
+    side.empty_caches()
+    return side.run_once(load, runtime)["iops"]

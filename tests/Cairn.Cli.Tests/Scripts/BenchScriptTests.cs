@@ -11,6 +11,7 @@ public sealed class BenchScriptTests
     [Theory]
     [InlineData("versus", "c0ffee", "allocated bytes per operation")]
     [InlineData("vs-ceph", "--quick", "Ceph")]
+    [InlineData("vs-ceph", "--volumes", "default path")]
     public async Task A_comparison_script_produces_its_table(string script, string argument, string column)
     {
         string[] path = Environment.GetEnvironmentVariable("PATH")!.Split(':');

@@ -14,11 +14,13 @@ import cairn
 import ceph
 import default_path
 import processes
+import rbd
 
 # A fake method returns its entry in RESULTS. Most methods run a workload, so the default is a workload's report.
 REPORT = {
     "ops": 1000,
     "ops_per_s": 10.0,
+    "iops": 10.0,
     "mib_per_s": 5.0,
     "mean_ms": 1.0,
     "cpu_us_per_op": 50.0,
@@ -64,6 +66,7 @@ def main():
     cairn.Cairn = create_fake_class(cairn.Cairn)
     ceph.Ceph = create_fake_class(ceph.Ceph)
     default_path.DefaultPath = create_fake_class(default_path.DefaultPath)
+    rbd.Rbd = create_fake_class(rbd.Rbd)
     ceph.install = skip_installation
     processes.run = run_fake_command
 
