@@ -45,7 +45,7 @@ public sealed class AtMostOnceChecker : IChecker
         foreach (LogEntry entry in pg.Log.GetEntriesAfter(head))
         {
             RequestId request = entry.Request with { Sender = 0 };
-            if (!entry.ChangesObject || !_answered.TryGetValue(request, out Answer answer))
+            if (entry.Kind == LogEntryKind.Noop || !_answered.TryGetValue(request, out Answer answer))
             {
                 continue;
             }

@@ -37,7 +37,7 @@ public sealed class AuthorizationChecker : IChecker
 
         foreach (LogEntry entry in pg.Log.GetEntriesAfter(head))
         {
-            bool isClientWrite = entry.ChangesObject && entry.Request != default;
+            bool isClientWrite = entry.Kind != LogEntryKind.Noop && entry.Request != default;
             if (!isClientWrite)
             {
                 continue;

@@ -31,7 +31,7 @@ public sealed class FencingChecker : IChecker
 
         foreach (LogEntry entry in pg.Log.GetEntriesAfter(head))
         {
-            bool isClientWrite = entry.ChangesObject && entry.Request != default;
+            bool isClientWrite = entry.Kind != LogEntryKind.Noop && entry.Request != default;
             if (isClientWrite)
             {
                 ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);

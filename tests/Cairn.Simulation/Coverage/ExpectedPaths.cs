@@ -57,6 +57,7 @@ public static class ExpectedPaths
         Common("message", "RepOp Modify"),
         Common("message", "RepOp Delete"),
         Common("message", "RepOp Noop"),
+        Common("message", "RepOp of merged writes"),
         Rare("message", "RepOp LostRevert"),
         Rare("message", "RepOp LostDelete"),
         Common("message", "RepOp beyond last_backfill"),

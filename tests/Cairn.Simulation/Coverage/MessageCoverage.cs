@@ -52,6 +52,11 @@ public static class MessageCoverage
             return "RepOp for a missing object";
         }
 
+        if (op.Merged.Count > 0)
+        {
+            return "RepOp of merged writes";
+        }
+
         return op.LogOnly ? "RepOp beyond last_backfill" : $"RepOp {op.Entry.Kind}";
     }
 

@@ -23,6 +23,7 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
     private const int Parts = 5;
     private const int PartBytes = 6;
     private const int OmapKeys = 24;
+    private const int BurstWrites = 3;
 
     /// <summary>
     /// The range of the offsets in objects that are not large, and the most that one operation zeroes.
@@ -134,6 +135,8 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
             while (simCluster.Events.NowUs < untilUs && !client.Client.Map.IsPoolRemoved(pool))
             {
                 int index = random.NextBelow(workload.Objects);
+                MaybeStartBurst(index);
+
                 IReadOnlyList<ObjectOp> steps = isReader ? [new ReadOp(0, 0)] : ChooseSteps(index);
                 OsdOpReply reply = await ApplyAndRecordAsync(simCluster, client, GetObjectId(pool, index), steps);
                 if (reply.Status == OpStatus.Blocklisted)
@@ -152,10 +155,27 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
             }
         }
 
+        private static bool IsDiskLike(int index) => index % 4 == 2;
+
+        /// <summary>Sometimes starts several overlapping writes at once, which an erasure-coded PG then merges.</summary>
+        private void MaybeStartBurst(int index)
+        {
+            bool isErasureCoded = simCluster.Options.DataShards > 0;
+            if (isReader || !isErasureCoded || !IsDiskLike(index) || !random.NextBool(0.25))
+            {
+                return;
+            }
+
+            for (int i = 0; i < BurstWrites; i++)
+            {
+                var write = new WriteOp((ulong)random.NextBelow(Parts * PartBytes), CreateValue());
+                client.Start(() => ApplyAndRecordAsync(simCluster, client, GetObjectId(pool, index), [write]));
+            }
+        }
+
         private IReadOnlyList<ObjectOp> ChooseSteps(int index)
         {
-            bool isDiskLike = index % 4 == 2;
-            if (isDiskLike && !random.NextBool(0.1))
+            if (IsDiskLike(index) && !random.NextBool(0.1))
             {
                 return ChoosePartialSteps();
             }

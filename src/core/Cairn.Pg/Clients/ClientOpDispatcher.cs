@@ -96,6 +96,7 @@ internal sealed class ClientOpDispatcher
             fetcher,
             _watches
         );
+        _pauseTracker = new PauseTracker(pg, locks, _replies);
         _writes = new ClientWriteHandler(
             pg,
             writeReplicator,
@@ -105,9 +106,9 @@ internal sealed class ClientOpDispatcher
             _replies,
             fetcher,
             _objectLeases,
-            _space
+            _space,
+            _pauseTracker
         );
-        _pauseTracker = new PauseTracker(pg, locks, _replies);
     }
 
     public ClientIoCounters Counters { get; } = new();

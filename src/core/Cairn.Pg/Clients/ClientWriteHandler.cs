@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -27,7 +28,8 @@ internal sealed class ClientWriteHandler(
     OpReplySender replies,
     ObjectDataFetcher fetcher,
     LeaseTable leases,
-    WriteSpaceChecker space
+    WriteSpaceChecker space,
+    PauseTracker pauses
 )
 {
     private static readonly OpError OutcomeUnknownError = new(
@@ -45,6 +47,10 @@ internal sealed class ClientWriteHandler(
         OpStatus.NoSpace,
         "an OSD is full, and removing part of a stripe needs space for its new parity"
     );
+
+    private static readonly StepResult[] PlainWriteResults = [StepResult.Done];
+
+    private WriteMerger Merger => field ??= new WriteMerger(MayRun);
 
     /// <summary>
     /// Executes a write. If the write depends on stored data, it locks the entire object, and is executed again when
@@ -68,8 +74,25 @@ internal sealed class ClientWriteHandler(
             return true;
         }
 
+        // The writes to a replicated object are pipelined instead.
+        if (!pg.Backend.HasWholeCopies)
+        {
+            Merger.UpdateFollowers(op, id, lockState);
+        }
+
         ExecuteOrFetch(op, id, lockState, fetched);
         return true;
+    }
+
+    /// <summary>Whether a queued write would be executed now, if it were the first in its object's queue.</summary>
+    private bool MayRun(WaitingOp op, ObjectId id)
+    {
+        if (pauses.IsPaused(op) || TryFindOriginal(op, out _))
+        {
+            return false;
+        }
+
+        return FindRejectionReason(op, id) is null;
     }
 
     /// <summary>
@@ -79,18 +102,24 @@ internal sealed class ClientWriteHandler(
     [Borrows(Until.RequestEnds)]
     private void ExecuteOrFetch(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
-        Eversion version = writeReplicator.NextVersion;
+        // Each write of a group gets a version of its own, and the object gets that of the last.
+        Eversion version = writeReplicator.GetVersionAfter(op.Followers.Count);
         var changes = new StoreTransaction();
         OpOutcome outcome = Execute(op, id, version, changes, fetched);
-        if (pg.Backend.NeedsGather(op, outcome, changes))
-        {
-            OpError? planError = pg.Backend.GetPlanError(op);
-            if (planError is not null)
-            {
-                Reject(op, id, lockState, planError);
-                return;
-            }
+        bool needsGather = pg.Backend.NeedsGather(op, outcome, changes);
+        OpError? planError = needsGather ? pg.Backend.GetPlanError(op) : null;
 
+        bool hasFailed = outcome.Status != OpStatus.Ok || planError is not null;
+        if (hasFailed && WriteMerger.TrySeparate(op))
+        {
+            ExecuteOrFetch(op, id, lockState, fetched);
+        }
+        else if (planError is not null)
+        {
+            Reject(op, id, lockState, planError);
+        }
+        else if (needsGather)
+        {
             // In an erasure-coded pool, the write needs more from other shards, or must wait for memory. The backend
             // keeps what it gathers, so fetched is unchanged.
             lockState.Exclusive = op;
@@ -127,7 +156,7 @@ internal sealed class ClientWriteHandler(
         IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, id);
         return executor.Execute(
             id,
-            op.Op.Steps,
+            op.GetStepsWithFollowers(),
             version,
             pg.Now.UnixMs,
             changes,
@@ -207,7 +236,9 @@ internal sealed class ClientWriteHandler(
         // The log entry records the changed ranges for recovery. The last shard stands in for all shards there, because
         // it holds parity, which changes wherever any other shard does.
         StoreTransaction loggedChanges = shards is null ? changes : shards[^1];
-        LogEntry entry = CreateLogEntry(op, id, outcome, version, loggedChanges);
+        WaitingOp last = op.Followers.Count == 0 ? op : op.Followers[^1];
+        LogEntry entry = CreateLogEntry(last, id, outcome, version, loggedChanges);
+        LogEntry[] merged = CreateMergedEntries(op, entry);
 
         // An object's locks and watches end when it is removed.
         if (outcome.WasRemoved)
@@ -219,11 +250,77 @@ internal sealed class ClientWriteHandler(
 
         long objectDelta = CountObjects(outcome.After) - CountObjects(outcome.Before);
         long byteDelta = CountBytes(outcome.After) - CountBytes(outcome.Before);
-        InFlightWrite write = writeReplicator.Submit(entry, changes, objectDelta, byteDelta, shards: shards);
-        write.ReplyOnCommit(op, CreateReply(op, outcome, version));
+        InFlightWrite write = writeReplicator.Submit(
+            entry,
+            changes,
+            objectDelta,
+            byteDelta,
+            shards: shards,
+            merged: merged
+        );
+        if (merged.Length > 0)
+        {
+            ReplyToGroupOnCommit(op, lockState, write, merged);
+            return;
+        }
 
+        write.ReplyOnCommit(op, CreateReply(op, outcome, version));
         counters.RecordWrite(changes.DataBytes);
         MarkAsLogged(op, lockState, entry);
+    }
+
+    /// <summary>Creates the entries of all writes in a group except the last, whose entry has the changes.</summary>
+    private LogEntry[] CreateMergedEntries(WaitingOp first, LogEntry last)
+    {
+        if (first.Followers.Count == 0)
+        {
+            return [];
+        }
+
+        var entries = new LogEntry[first.Followers.Count];
+        for (int i = 0; i < entries.Length; i++)
+        {
+            WaitingOp op = i == 0 ? first : first.Followers[i - 1];
+            Eversion version = writeReplicator.GetVersionAfter(i);
+            entries[i] = new LogEntry(
+                LogEntryKind.Merged,
+                last.Object,
+                version,
+                last.PriorVersion,
+                op.Id,
+                last.ModifiedUnixMs
+            );
+        }
+
+        return entries;
+    }
+
+    /// <summary>
+    /// Takes the followers of a group that has been logged from their queue. Each write gets the reply that it would
+    /// have got if they had been executed one at a time.
+    /// </summary>
+    private void ReplyToGroupOnCommit(
+        WaitingOp first,
+        ObjectLockState lockState,
+        InFlightWrite write,
+        LogEntry[] merged
+    )
+    {
+        WaitingOp[] group = [first, .. first.Followers];
+        foreach (WaitingOp follower in first.Followers)
+        {
+            bool wasWaiting = lockState.Waiting.Remove(follower);
+            Invariant.Require(wasWaiting, $"the merged write {follower.Id} must be waiting until it is logged");
+        }
+
+        for (int i = 0; i < group.Length; i++)
+        {
+            WaitingOp op = group[i];
+            LogEntry entry = i < merged.Length ? merged[i] : write.Entry;
+            write.ReplyOnCommit(op, replies.CreateReply(op, OpStatus.Ok, entry.Version, PlainWriteResults));
+            counters.RecordWrite(op.Op.Steps[0].PayloadBytes);
+            MarkAsLogged(op, lockState, entry);
+        }
     }
 
     /// <summary>Makes reads of the range that a write changes wait until the write is committed.</summary>
@@ -303,6 +400,9 @@ internal sealed class ClientWriteHandler(
     /// </summary>
     private void Reject(WaitingOp op, ObjectId id, ObjectLockState lockState, OpError error)
     {
+        // Any followers stay in the queue, and are checked when it is their turn.
+        WriteMerger.TrySeparate(op);
+
         OpOutcome outcome = OpOutcome.CreateRejected(error.Status, error.Message);
         Submit(op, id, lockState, outcome, writeReplicator.NextVersion, new StoreTransaction());
     }
@@ -314,6 +414,10 @@ internal sealed class ClientWriteHandler(
         if (error is null)
         {
             ResumeWrite(op, id, lockState, fetched);
+        }
+        else if (WriteMerger.TrySeparate(op))
+        {
+            ObjectLockTable.RequeueAtFront(op, lockState);
         }
         else if (!fetcher.TryRequeueAfterError(op, id, lockState, error))
         {

@@ -56,6 +56,12 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// <summary>What the pool's backend keeps between executions of the operation.</summary>
     public object? BackendState { get; set; }
 
+    /// <summary>The queued writes that are executed together with this one, as a group.</summary>
+    public IReadOnlyList<WaitingOp> Followers { get; set; } = [];
+
+    /// <summary>Whether this write has failed together with followers, so that it is executed without any.</summary>
+    public bool MustRunAlone { get; set; }
+
     /// <summary>For a listing, the head of the log when it arrived.</summary>
     public Eversion? LogHeadAtArrival { get; set; }
 
@@ -63,6 +69,17 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// The request's dup entry, if it was found to be already applied on arrival or at the start of the interval.
     /// </summary>
     public DupEntry? Duplicate { get; set; }
+
+    /// <summary>Returns the steps of the operation and of its followers, in order.</summary>
+    public IReadOnlyList<ObjectOp> GetStepsWithFollowers()
+    {
+        if (Followers.Count == 0)
+        {
+            return Op.Steps;
+        }
+
+        return [.. Op.Steps, .. Followers.SelectMany(static follower => follower.Op.Steps)];
+    }
 
     /// <summary>
     /// Records that the log contains the request. A later interval checks it again, because the entry may have been

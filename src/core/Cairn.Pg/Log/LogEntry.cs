@@ -23,6 +23,12 @@ public enum LogEntryKind : byte
     /// otherwise a request that was reported as failed could still be applied by a resend.
     /// </summary>
     Noop = 5,
+
+    /// <summary>
+    /// A write whose changes are part of the next <see cref="Modify"/> entry, with only entries of this kind in between.
+    /// The entries of such a group are stored in one transaction, and no log ends in the middle of them.
+    /// </summary>
+    Merged = 6,
 }
 
 /// <summary>One change to one object. The log defines a total order on all changes in a PG.</summary>
@@ -54,8 +60,11 @@ public sealed record LogEntry(
 
     public bool IsDelete => Kind is LogEntryKind.Delete or LogEntryKind.LostDelete;
 
-    /// <summary>Whether the entry changed the object.</summary>
-    public bool ChangesObject => Kind != LogEntryKind.Noop;
+    /// <summary>Whether the entry gave the object a new version, or deleted it.</summary>
+    public bool ChangesObject => IsChange(Kind);
+
+    /// <inheritdoc cref="ChangesObject"/>
+    public static bool IsChange(LogEntryKind kind) => kind is not (LogEntryKind.Noop or LogEntryKind.Merged);
 
     public DupEntry ToDup() => new(Version, Request, Status, Results);
 

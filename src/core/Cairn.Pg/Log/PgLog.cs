@@ -141,7 +141,7 @@ internal sealed class PgLog
         PgCodec.Write(new ByteWriter(encoded), id);
         for (int i = _slots.Count - 1; i >= DupCount; i--)
         {
-            if (_slots[i].Kind != LogEntryKind.Noop && _slots.IsForObject(i, encoded.WrittenSpan))
+            if (LogEntry.IsChange(_slots[i].Kind) && _slots.IsForObject(i, encoded.WrittenSpan))
             {
                 entry = _slots.ReadEntry(i);
                 return true;

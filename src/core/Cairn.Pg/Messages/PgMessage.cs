@@ -140,11 +140,19 @@ public sealed record RepOp(
     long Bytes
 ) : PgMessage
 {
+    /// <summary>The maximum length of <see cref="Merged"/>.</summary>
+    public const int MaxMerged = 63;
+
     /// <summary>
     /// If not null, the object is missing on the replica, and this change is added to what it needs. The value is the
     /// version that the replica has, or zero if it has no usable version.
     /// </summary>
     public Eversion? Have { get; init; }
+
+    /// <summary>
+    /// The entries of kind <see cref="LogEntryKind.Merged"/> between <see cref="Previous"/> and <see cref="Entry"/>.
+    /// </summary>
+    public IReadOnlyList<LogEntry> Merged { get; init; } = [];
 }
 
 /// <summary>A replica's acknowledgment of writes.</summary>

@@ -141,6 +141,7 @@ internal static class PgMessageDecoder
         long objectCount = reader.ReadVarInt();
         long bytes = reader.ReadVarInt();
         Eversion? have = ReadBool(ref reader) ? PgCodec.ReadEversion(ref reader) : null;
+        LogEntry[] merged = ReadMergedEntries(ref reader);
 
         // The transaction comes last and fills the rest of the header.
         ReadOnlySpan<byte> restOfHeader = header[^reader.Remaining..];
@@ -150,7 +151,30 @@ internal static class PgMessageDecoder
             Pg = pg,
             Epoch = epoch,
             Have = have,
+            Merged = merged,
         };
+    }
+
+    private static LogEntry[] ReadMergedEntries(ref ByteReader reader)
+    {
+        ulong count = reader.ReadVarUInt();
+        if (count == 0)
+        {
+            return [];
+        }
+
+        if (count > RepOp.MaxMerged)
+        {
+            throw new MalformedDataException($"a write has {count} merged entries, which exceeds the limit");
+        }
+
+        var entries = new LogEntry[count];
+        for (int i = 0; i < entries.Length; i++)
+        {
+            entries[i] = PgCodec.ReadLogEntry(ref reader);
+        }
+
+        return entries;
     }
 
     private static RepOpReply ReadRepOpReply(PgId pg, Epoch epoch, ref ByteReader reader)

@@ -210,6 +210,12 @@ internal static class PgMessageEncoder
             PgCodec.Write(writer, op.Have.Value);
         }
 
+        writer.WriteVarUInt((ulong)op.Merged.Count);
+        for (int i = 0; i < op.Merged.Count; i++)
+        {
+            PgCodec.Write(writer, op.Merged[i]);
+        }
+
         // The transaction comes last and fills the rest of the header.
         StoreTransactionCodec.Encode(op.Transaction, header, payload);
     }

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Buffers;
 using Cairn.Pg.Locking;
@@ -31,6 +32,9 @@ internal sealed class InFlightWrite(RepOp message, List<InFlightWrite.PeerRepOp>
 
     /// <summary>Runs when the write is committed. Only internal writes use it.</summary>
     public Action? OnCommitted { get; set; }
+
+    /// <summary>Whether a version is that of this write's entry, or of one that was merged into it.</summary>
+    public bool HasVersion(Eversion version) => version > message.Previous && version <= Entry.Version;
 
     /// <summary>Holds a client operation and its reply until the write is committed.</summary>
     public void ReplyOnCommit(WaitingOp op, OsdOpReply reply)

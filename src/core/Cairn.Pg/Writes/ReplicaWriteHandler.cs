@@ -127,6 +127,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
 
         // Trimming the log may drop old records for duplicate detection (dups), which the store must then drop too.
         Eversion? newestDroppedDup = pg.Log.TrimTo(message.TrimTo, pg.Options, pg.Map.Epoch);
+        WriteReplicator.LogMergedWrites(pg, transaction, message.Merged);
         pg.Log.Append(entry);
         UpdateMissing(entry, message, transaction);
         WriteReplicator.AddLogUpdate(pg, transaction, entry, newestDroppedDup);

@@ -71,7 +71,11 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
     public bool IsFull(PeerId replica) => _fullReplicas.Contains(replica);
 
-    public Eversion NextVersion => new(pg.Interval.Since, pg.Log.Head.Version + 1);
+    public Eversion NextVersion => GetVersionAfter(skippedEntries: 0);
+
+    /// <summary>Returns the version that an entry gets if this many others are logged before it.</summary>
+    public Eversion GetVersionAfter(int skippedEntries) =>
+        new(pg.Interval.Since, pg.Log.Head.Version + (ulong)skippedEntries + 1);
 
     public void EndInterval()
     {
@@ -94,34 +98,40 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// <param name="changes">The changes to the object, without those to the PG's log and info.</param>
     /// <param name="localChanges">Further changes that only the primary stores, atomically with the write.</param>
     /// <param name="shards">If the shards store different changes, these replace <paramref name="changes"/>.</param>
+    /// <param name="merged">The entries of the earlier writes whose changes are part of this one.</param>
     public InFlightWrite Submit(
         LogEntry entry,
         StoreTransaction changes,
         long objectDelta,
         long byteDelta,
         StoreTransaction? localChanges = null,
-        StoreTransaction[]? shards = null
+        StoreTransaction[]? shards = null,
+        IReadOnlyList<LogEntry>? merged = null
     )
     {
+        merged ??= [];
+
         // The local object catalog shows this write only from the PG's next event on, so it is marked as stale.
-        RequireValidNextWrite(entry, shards);
+        RequireValidNextWrite(entry, shards, merged.Count);
         MarkCatalogStale();
         UpdateUsage(entry.Object, objectDelta, byteDelta);
 
         // Trimming the log may drop old records for duplicate detection (dups), which the store must then drop too.
         Eversion previousHead = pg.Log.Head;
         Eversion? newestDroppedDup = TrimCommittedEntries();
+        var transaction = new StoreTransaction();
+        LogMergedWrites(pg, transaction, merged);
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
 
-        RepOp message = CreateRepOp(entry, previousHead, changes);
+        RepOp message = CreateRepOp(entry, previousHead, changes, merged);
         InFlightWrite write = SendToReplicas(message, shards);
         write.ObjectDelta = objectDelta;
         write.ByteDelta = byteDelta;
 
         // The primary stores its own copy or shard in one transaction with the log entry.
         StoreTransaction changesToOwnCopy = shards?[pg.Id.Shard.Value] ?? changes;
-        StoreTransaction transaction = BuildLocalTransaction(entry, changesToOwnCopy, localChanges);
+        AddLocalChanges(transaction, entry, changesToOwnCopy, localChanges);
         AddLogUpdate(pg, transaction, entry, newestDroppedDup);
 
         AddInFlight(write);
@@ -143,27 +153,31 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     }
 
     /// <summary>Creates the message for the replicas. The log and the counts must already include the write.</summary>
-    private RepOp CreateRepOp(LogEntry entry, Eversion previousHead, StoreTransaction changes) =>
+    private RepOp CreateRepOp(
+        LogEntry entry,
+        Eversion previousHead,
+        StoreTransaction changes,
+        IReadOnlyList<LogEntry> merged
+    ) =>
         new(entry, previousHead, changes, LogOnly: false, TrimTo: pg.Log.Tail, pg.ObjectCount, pg.Bytes)
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
+            Merged = merged,
         };
 
-    private StoreTransaction BuildLocalTransaction(
+    private void AddLocalChanges(
+        StoreTransaction transaction,
         LogEntry entry,
         StoreTransaction ownChanges,
         StoreTransaction? localChanges
     )
     {
-        var transaction = new StoreTransaction();
         pg.Backend.AddWrite(transaction, entry, ownChanges);
         if (localChanges is not null)
         {
             transaction.Append(localChanges);
         }
-
-        return transaction;
     }
 
     /// <summary>Trims the log, and checks that only committed entries were removed.</summary>
@@ -179,12 +193,18 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         return newestDroppedDup;
     }
 
-    private void RequireValidNextWrite(LogEntry entry, StoreTransaction[]? shards)
+    private void RequireValidNextWrite(LogEntry entry, StoreTransaction[]? shards, int mergedCount)
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
+
+        Eversion expected = GetVersionAfter(mergedCount);
         Invariant.Require(
-            entry.Version == NextVersion,
-            $"the next write of pg {pg.Id} must have version {NextVersion}, not {entry.Version}"
+            entry.Version == expected,
+            $"the next write of pg {pg.Id} must have version {expected}, not {entry.Version}"
+        );
+        Invariant.Require(
+            mergedCount == 0 || entry.Kind == LogEntryKind.Modify,
+            $"write {entry.Version} of pg {pg.Id} must contain the changes of the writes that were merged into it"
         );
         Invariant.Require(
             shards is null || shards.Length == pg.Pool.Size,
@@ -210,6 +230,16 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// committed. Until then they may be rolled back, and the OSDs that have those objects would be needed again.
     /// </summary>
     public void DeferCleanUntilCommitted(Eversion version) => _awaitedVersion = version;
+
+    /// <summary>Logs the writes that were merged into the next one, on the primary and on replicas.</summary>
+    public static void LogMergedWrites(PgContext pg, StoreTransaction transaction, IReadOnlyList<LogEntry> merged)
+    {
+        for (int i = 0; i < merged.Count; i++)
+        {
+            pg.Log.Append(merged[i]);
+            PgStorage.AddLogEntry(transaction, merged[i]);
+        }
+    }
 
     /// <summary>Adds the PG metadata that goes with every write, on the primary and on replicas.</summary>
     public static void AddLogUpdate(PgContext pg, StoreTransaction transaction, LogEntry entry, Eversion? trimmedDup)
@@ -254,7 +284,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     {
         foreach (InFlightWrite write in _inFlight)
         {
-            if (write.Entry.Version == version)
+            if (write.HasVersion(version))
             {
                 return write;
             }

@@ -191,7 +191,7 @@ internal sealed class ShardedOp : IGatherObserver
     /// <summary>Asks the shell to reserve memory. If it refuses, <see cref="NeedsMemory"/> stays true.</summary>
     public void RequestMemory()
     {
-        long payloadBytes = _op.Op.Steps.Sum(static step => step.PayloadBytes);
+        long payloadBytes = _op.GetStepsWithFollowers().Sum(static step => step.PayloadBytes);
         long unreservedBytes = Math.Min(UnreservedFactor * payloadBytes, MaxUnreservedBytes);
         bool isReserved = _pg.Environment.TryReserve(_op.ConnectionToken, _bytesToReserve - unreservedBytes);
         if (isReserved)

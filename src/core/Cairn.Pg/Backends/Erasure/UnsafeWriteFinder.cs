@@ -130,9 +130,16 @@ internal sealed class UnsafeWriteFinder(PgContext pg)
         return info.LastBackfill.Covers(id);
     }
 
+    /// <summary>Returns the version before an entry and before the writes that were merged into it.</summary>
     private Eversion GetVersionBefore(LogEntry entry)
     {
+        // A merged write that stayed in the log would be acknowledged when it is resent, although its data was discarded.
         int index = pg.Log.IndexAtOrBefore(entry.Version);
+        while (index > 0 && pg.Log[index - 1].Kind == LogEntryKind.Merged)
+        {
+            index--;
+        }
+
         return index > 0 ? pg.Log.GetVersionAt(index - 1) : pg.Log.Tail;
     }
 }
