@@ -38,7 +38,7 @@ public sealed class BucketRecoveryTests
         await lost.CairnAsync("backup", "setup");
         await RunServiceAsync(lost, ["backup", "status"], static status => status.Split(" ok\n").Length == 3);
 
-        string[] recover = ["backup", "recover", target, "--key-file", keyFile];
+        string[] recover = ["backup", "recover", target, "--key-file", keyFile, "--restore-access"];
         await scratch.Bucket.RemoveAsync();
         await RunServiceAsync(lost, [.. recover, "--dry-run"], static plan =>
             plan.Contains("it had been removed", StringComparison.Ordinal)
@@ -95,9 +95,12 @@ public sealed class BucketRecoveryTests
         Assert.DoesNotContain("restored", repeated);
         ErrorAssert.Mentions(afterDrill.Output, "failed: 1", "another bucket has this name");
 
+        ErrorAssert.Mentions(await spare.CairnAsync("s3", "review"), "photos");
+
         await using CairnClient spareClient = await spare.ConnectAsync();
         await (await TestBucket.OpenAsync(spareClient, "photos")).Bucket.RemoveAsync();
         await spare.CairnAsync("backup", "restore", target, first, "--bucket", "photos");
+        ErrorAssert.Mentions(await spare.CairnAsync("s3", "review"), "photos");
         TestBucket copy = await TestBucket.OpenAsync(spareClient, "photos");
 
         Assert.Equal(first, copy.Bucket.Record.Restored.Backup);
@@ -212,7 +215,10 @@ public sealed class BucketRecoveryTests
         await BucketFixture.SetUpS3Async(cluster);
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
         BackupLocation location = new(target) { Key = await File.ReadAllBytesAsync(keyFile) };
-        using ClusterRecovery recovery = await admin.Backups.PlanRecoveryAsync(location, new());
+        using ClusterRecovery recovery = await admin.Backups.PlanRecoveryAsync(
+            location,
+            new() { RestoresAccess = true }
+        );
 
         await cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
         IReadOnlyList<RecoveryStep> steps = await recovery.RunAsync(new TransferCounter(), default);

@@ -347,6 +347,35 @@ public sealed class RecoveryPlannerTests : IDisposable
     }
 
     /// <summary>Describes one access key, one identity provider and one role.</summary>
+    [Fact]
+    public async Task An_owner_that_a_drill_has_created_gets_the_suspension_that_followed_its_bucket_s_backup()
+    {
+        UserDescription suspended = new()
+        {
+            Settings = new() { Name = "alice", IsSuspended = true },
+        };
+        await CreateAsync(ChainId, day: 1);
+        await DescribeAsync(new ClusterDescription { S3 = new() { Users = { suspended } } }, day: 2);
+        Dictionary<string, UserRecord> users = new()
+        {
+            ["alice"] = new() { Name = "alice", AwaitsKeys = true },
+        };
+        S3Contents afterDrill = new(users, new Dictionary<string, BucketRecord>())
+        {
+            Identities = new HashSet<(RecoveryKind, string)>(),
+            Removed = new HashSet<(RecoveryKind, string)>(),
+        };
+
+        IReadOnlyList<RecoveryStep> steps = await PlanAllAsync(
+            new RecoveryOptions(),
+            Guid.NewGuid(),
+            lockoutId: 0,
+            afterDrill
+        );
+
+        Assert.Equal(RecoveryState.Planned, steps.Single(static step => step.Kind == RecoveryKind.User).State);
+    }
+
     private static ClusterDescription DescribeCredentials(ulong lockoutId)
     {
         UserDescription user = new()
@@ -404,7 +433,8 @@ public sealed class RecoveryPlannerTests : IDisposable
     private async Task<IReadOnlyList<RecoveryStep>> PlanAllAsync(
         RecoveryOptions options,
         Guid destination,
-        ulong lockoutId
+        ulong lockoutId,
+        S3Contents? s3 = null
     )
     {
         var source = await RecoverySource.ReadAsync(_repository, "/target", options, destination, _ => { }, default);
@@ -414,6 +444,11 @@ public sealed class RecoveryPlannerTests : IDisposable
             S3LockoutId = lockoutId,
         };
 
-        return new RecoveryPlanner(source, empty, options) { IsTargetEncrypted = true }.Plan();
+        // No history may yield a credential unless the administrator has asked for that.
+        Assert.Equal(0, CountCredentials(Plan(options)));
+        return Plan(options with { RestoresAccess = true });
+
+        IReadOnlyList<RecoveryStep> Plan(RecoveryOptions chosen) =>
+            new RecoveryPlanner(source, empty with { S3 = s3 }, chosen) { IsTargetEncrypted = true }.Plan();
     }
 }

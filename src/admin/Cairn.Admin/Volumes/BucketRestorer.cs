@@ -27,6 +27,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Whether this cluster takes the place of the one that has created the backups.</summary>
     public bool ReplacesCluster { get; init; }
 
+    /// <inheritdoc cref="RecoveryOptions.RestoresAccess"/>
+    public bool RestoresAccess { get; init; }
+
     /// <summary>The lockouts that the target knows of.</summary>
     public LockoutHistory Lockouts { get; init; } = LockoutHistory.Empty;
 
@@ -136,12 +139,16 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
             OsdMap map = await monitors.GetMapAsync(token);
             restore.Lockouts = Lockouts.WithDestination(map.Fsid, store.Catalog.LockoutId);
+            restore.AreLockoutsKnown = RestoresAccess || backup.Cluster == map.Fsid;
             await restore.RunAsync(store, name, dataPool, count, token);
 
             if (restore.NeedsReview)
             {
+                string reason = restore.AreLockoutsKnown
+                    ? "its settings may be a thief's from before a lockout"
+                    : "it comes from another cluster";
                 notes.Add(
-                    "it is suspended, because its settings may be a thief's from before a lockout; see 'cairn s3 review'"
+                    $"it is suspended, because {reason}; see 'cairn s3 review', and run 'cairn s3 approve {name}'"
                 );
             }
 

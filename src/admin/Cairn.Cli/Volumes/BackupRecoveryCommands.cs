@@ -33,13 +33,19 @@ internal static class BackupRecoveryCommands
                 "Restore only the data, and never write to the target, because the original cluster still uses it."
             );
 
-            return Combine([at, only, removed, cluster, drill], cli => new RecoveryOptions
+            Parameter<bool> access = Flag(
+                "--restore-access",
+                "Also restore the S3 access keys, roles and providers, and serve the buckets. Do not use it after a theft."
+            );
+
+            return Combine([at, only, removed, cluster, drill, access], cli => new RecoveryOptions
             {
                 At = at.Get(cli),
                 Only = only.Get(cli),
                 IncludesRemoved = removed.Get(cli),
                 Cluster = cluster.Get(cli),
                 IsDrill = drill.Get(cli),
+                RestoresAccess = access.Get(cli),
             });
         }
     }

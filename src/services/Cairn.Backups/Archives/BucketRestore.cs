@@ -53,8 +53,15 @@ internal sealed class BucketRestore
     /// <summary>The lockouts that the target and the destination know of.</summary>
     public LockoutHistory Lockouts { get; set; } = LockoutHistory.Empty;
 
-    /// <summary>Whether the bucket must stay suspended, because nobody has approved its settings since a lockout.</summary>
-    public bool NeedsReview => Header.Bucket.IsSuspended || Lockouts.HasLockoutSince(_lockoutAtBackup);
+    /// <summary>
+    /// Whether <see cref="Lockouts"/> can be taken as complete: the backup is the destination's own, or an administrator
+    /// has said so.
+    /// </summary>
+    public bool AreLockoutsKnown { get; set; }
+
+    /// <summary>Whether the bucket must stay suspended, because a lockout may have withdrawn its settings.</summary>
+    public bool NeedsReview =>
+        !AreLockoutsKnown || Header.Bucket.IsSuspended || Lockouts.HasLockoutSince(_lockoutAtBackup);
 
     /// <summary>Returns the ID of the backup whose restore into a bucket is unfinished, or null.</summary>
     public static string? FindUnfinished(BucketRecord bucket) => bucket.Documents.GetValueOrDefault(MarkerDocument);

@@ -68,7 +68,7 @@ internal sealed class IdentityPlanner(S3Description description, LaterCredential
         return step with
         {
             State = RecoveryState.Skipped,
-            Note = $"{reason}; create it again by hand",
+            Note = $"{reason}; you can create it again by hand",
         };
     }
 

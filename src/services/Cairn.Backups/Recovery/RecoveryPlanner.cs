@@ -418,14 +418,19 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return "the target is not encrypted, so it could be forged";
         }
 
-        return PredatesLockout() ? "it may predate a lockout, so a thief could have added it" : null;
+        if (PredatesLockout())
+        {
+            return "it may predate a lockout, so a thief could have added it";
+        }
+
+        return options.RestoresAccess ? null : "it is restored only with --restore-access";
     }
 
     private RecoveryStep PlanUser(UserDescription described)
     {
         string name = described.Settings.Name;
         bool wasRemoved = cluster.S3?.Removed.Contains((RecoveryKind.User, name)) == true;
-        bool mayHaveKeys = !wasRemoved && !PredatesLockout();
+        bool mayHaveKeys = options.RestoresAccess && !wasRemoved && !PredatesLockout();
         UserDescription user = IdentityPlanner.FilterAccessKeys(described, key =>
             mayHaveKeys && source.LaterStates.Confirm(described, key)
         );
@@ -434,8 +439,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         int lackingKeys = CatalogTransfer.ListKeys(user).Count(key => existing?.AccessKeys.Contains(key.Name) == false);
 
         // The restore of a single bucket creates its owner without keys. Any other user may have had them revoked.
-        bool getsKeys = source.IsOfOtherCluster && lackingKeys > 0 && existing?.AwaitsKeys == true;
-        if (existing is not null && !getsKeys)
+        bool isIncomplete = source.IsOfOtherCluster && existing?.AwaitsKeys == true;
+        bool lacksSuspension = described.Settings.IsSuspended && existing?.IsSuspended == false;
+        bool isCompleted = isIncomplete && (lackingKeys > 0 || lacksSuspension);
+        if (existing is not null && !isCompleted)
         {
             return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Exists)
             {
@@ -443,14 +450,25 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             };
         }
 
-        string missingKeys =
-            $"{user.OmittedKeys.Count} access key(s) are unusable, may have been revoked, or were not stored because "
-            + $"the target is not encrypted; run 'cairn s3 key create {name}'";
         return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Planned)
         {
             User = user,
-            Note = user.OmittedKeys.Count == 0 ? "" : missingKeys,
+            Note = DescribeOmittedKeys(user),
         };
+    }
+
+    private string DescribeOmittedKeys(UserDescription user)
+    {
+        if (user.OmittedKeys.Count == 0)
+        {
+            return "";
+        }
+
+        string reason =
+            IsTargetEncrypted && !options.RestoresAccess
+                ? "are restored only with --restore-access"
+                : "are unusable, may have been revoked, or were not stored because the target is not encrypted";
+        return $"{user.OmittedKeys.Count} access key(s) {reason}; for a new one, run 'cairn s3 key create {user.Settings.Name}'";
     }
 
     /// <summary>Plans the pools of the description, and those that only the backups name.</summary>

@@ -36,8 +36,9 @@ public sealed class UserDirectory(BucketStore store)
     ) => CreateAsync(user, new NewAccessKey(keyId, secret, seal), reuseName, token);
 
     /// <summary>
-    /// Creates a user with its access keys. If the name is taken, that user keeps its attributes, and gets the keys only if
-    /// it awaits them. The user is suspended if it does not get the rights that it had, because a group or a policy differs.
+    /// Creates a user with its access keys. If the name is taken, that user keeps its attributes, and gets the keys and a
+    /// suspension only if it awaits its keys. The user is also suspended if it does not get the rights that it had, because a
+    /// group or a policy differs.
     /// </summary>
     /// <exception cref="S3Exception">The description is invalid, or another user has one of its keys or its address.</exception>
     public Task<UserRecord> ImportAsync(UserDescription description, SecretSealer seal, CancellationToken token)
@@ -50,7 +51,8 @@ public sealed class UserDirectory(BucketStore store)
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {
             UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + settings.Name);
-            if (existing is not null && (!existing.AwaitsKeys || keys.Length == 0))
+            bool hasNothingToAdd = keys.Length == 0 && !settings.IsSuspended;
+            if (existing is not null && (!existing.AwaitsKeys || hasNothingToAdd))
             {
                 return existing;
             }
