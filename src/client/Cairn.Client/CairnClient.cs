@@ -52,7 +52,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         if (options.Simulated is null)
         {
             _identity = options.SharedIdentity ?? options.LoadIdentity(Config);
-            ClientEnvironment = CreateSystemEnvironment(_identity, options.User);
+            ClientEnvironment = CreateSystemEnvironment(_identity, options);
         }
         else
         {
@@ -386,14 +386,15 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     }
 
     /// <summary>Creates the environment of a client that is not simulated.</summary>
-    private SystemEnvironment CreateSystemEnvironment(EntityIdentity identity, GatewayUser? user)
+    private SystemEnvironment CreateSystemEnvironment(EntityIdentity identity, CairnClientOptions options)
     {
         // GetMap is first called after the constructor has created the objecter.
         DataPlaneOptions dataPlane = DataPlaneOptions.From(Config, identity) with
         {
             GetMap = () => _objecter.Map,
-            User = user?.Name,
+            User = options.User?.Name,
         };
-        return new SystemEnvironment(dataPlane, user);
+        var connector = new DataConnector(dataPlane) { SpreadsConnections = options.UsesAllCores };
+        return new SystemEnvironment(connector, options.User);
     }
 }

@@ -81,6 +81,12 @@ public sealed record CairnClientOptions
 
     internal TimeProvider Time { get; init; } = TimeProvider.System;
 
+    /// <summary>
+    /// Whether the connections to the OSDs are spread over all cores. That suits a gateway, whose one client serves a whole
+    /// host. An application with little I/O uses less CPU time with one thread.
+    /// </summary>
+    internal bool UsesAllCores { get; init; }
+
     /// <summary>The identity of the daemon that the client runs in. The daemon keeps ownership of it.</summary>
     internal EntityIdentity? SharedIdentity { get; init; }
 

@@ -36,7 +36,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         ];
         Objecter = new OsdObjecter(
             options ?? new ObjecterOptions(),
-            new SystemEnvironment(CreateOptions(EntityName.Client("admin"), clientMode ?? mode)),
+            new SystemEnvironment(new DataConnector(CreateOptions(EntityName.Client("admin"), clientMode ?? mode))),
             NullLogger.Instance
         );
         Map = CreateInitialMap();

@@ -122,7 +122,12 @@ internal static class ServeCommand
         }
 
         // The attach server has to stay available through an outage, so with it, connecting never gives up.
-        CairnClientOptions cluster = new(options.Config) { LoggerFactory = host.Loggers, Time = host.Time };
+        CairnClientOptions cluster = new(options.Config)
+        {
+            LoggerFactory = host.Loggers,
+            Time = host.Time,
+            UsesAllCores = true,
+        };
         bool retryForever = attachServer is not null;
         await using CairnClient client = await ConnectAsync(cluster, retryForever, logger, stopping);
         host.NotifyReady();

@@ -283,6 +283,7 @@ internal static class S3CommandLine
         // Without a timeout, requests would pile up during an outage. Clients retry a 503.
         return CairnClientOptions.FromFile(config.Path!, ClientCaps.S3Gateway) with
         {
+            UsesAllCores = true,
             OperationTimeout = TimeSpan.FromSeconds(30),
             TlsDirectory = config.TlsDirectory,
 

@@ -9,23 +9,36 @@ using Cairn.Messaging.DataPlane.Transport;
 namespace Cairn.Messaging.DataPlane;
 
 /// <summary>Opens data-plane connections to daemons.</summary>
-/// <remarks>All of its connections share one thread, on which their handlers are called.</remarks>
+/// <remarks>
+/// Unless <see cref="SpreadsConnections"/> is set, all of its connections share one thread, on which their handlers are
+/// called.
+/// </remarks>
 public sealed class DataConnector(DataPlaneOptions options)
 {
     private readonly EventLoop _loop = EventLoop.GetNextClientLoop();
+
+    /// <summary>
+    /// Whether the connections take turns among the process's client loops, so that receiving and decrypting are not
+    /// limited to one core. The handlers of different connections then run concurrently.
+    /// </summary>
+    public bool SpreadsConnections { get; init; }
 
     public TimeProvider Time => options.Time;
 
     public DataPlaneOptions Options => options;
 
     /// <summary>
-    /// Defers sends while the connections' thread is running continuations (<see cref="EventLoop.RunInline"/>), so that
+    /// Defers sends while a connection's thread is running continuations (<see cref="EventLoop.RunInline"/>), so that
     /// they are sent in larger batches.
     /// </summary>
     /// <returns>
     /// False if the thread is not running continuations, in which case the caller must send immediately.
     /// </returns>
-    public bool TryDeferSends(IDeferredSender sends) => _loop.TryDeferSends(sends);
+    public bool TryDeferSends(IDeferredSender sends)
+    {
+        EventLoop loop = EventLoop.RunningContinuation ?? _loop;
+        return loop.TryDeferSends(sends);
+    }
 
     /// <summary>Connects and authenticates. The handler may be called before this method returns.</summary>
     /// <param name="expected">The expected peer, or null to accept any peer.</param>
@@ -81,9 +94,11 @@ public sealed class DataConnector(DataPlaneOptions options)
     /// <summary>Connects over a Unix socket if the peer has one on this host, and otherwise over TCP.</summary>
     private async ValueTask<LoopChannel> ConnectSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
+        EventLoop loop = SpreadsConnections ? EventLoop.GetNextClientLoop() : _loop;
         if (options.LocalSockets && LocalSocket.IsLocalAddress(endPoint))
         {
-            LoopChannel? local = await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false);
+            LoopChannel? local = await TryConnectUnixSocketAsync(endPoint, loop, cancellationToken)
+                .ConfigureAwait(false);
             if (local is not null)
             {
                 return local;
@@ -95,7 +110,7 @@ public sealed class DataConnector(DataPlaneOptions options)
         {
             SocketConfigurator.Apply(socket, options);
             LoopChannel channel = await LoopChannel
-                .ConnectAsync(socket, endPoint, _loop, cancellationToken)
+                .ConnectAsync(socket, endPoint, loop, cancellationToken)
                 .ConfigureAwait(false);
             LocalCongestionControl.DisablePacingIfLocal(socket);
             return channel;
@@ -110,6 +125,7 @@ public sealed class DataConnector(DataPlaneOptions options)
     /// <returns>The channel, or null if no process on this host is listening at the address.</returns>
     private async ValueTask<LoopChannel?> TryConnectUnixSocketAsync(
         IPEndPoint endPoint,
+        EventLoop loop,
         CancellationToken cancellationToken
     )
     {
@@ -117,7 +133,7 @@ public sealed class DataConnector(DataPlaneOptions options)
         try
         {
             LoopChannel channel = await LoopChannel
-                .ConnectAsync(socket, LocalSocket.GetEndPoint(endPoint), _loop, cancellationToken)
+                .ConnectAsync(socket, LocalSocket.GetEndPoint(endPoint), loop, cancellationToken)
                 .ConfigureAwait(false);
             channel.StallTimeout = options.SendTimeout;
             return channel;

@@ -30,7 +30,7 @@ public sealed class EventLoop
     private const ulong WakerHandle = ulong.MaxValue;
 
     private const int InitialSlots = 16;
-    private const int MaxClientLoops = 4;
+    private const int MaxClientLoops = 64;
 
     private static readonly Lazy<EventLoop>[] ClientLoops = CreateClientLoops();
 
@@ -81,8 +81,8 @@ public sealed class EventLoop
     }
 
     /// <summary>
-    /// Returns the loop for the connections of a new client in this process. Clients are distributed across a few
-    /// loops.
+    /// Returns each of the process's client loops in turn. There is one for each core, and its thread starts on first
+    /// use.
     /// </summary>
     public static EventLoop GetNextClientLoop()
     {
@@ -131,6 +131,9 @@ public sealed class EventLoop
 
     /// <summary>Whether this is a loop's thread and it is running a continuation.</summary>
     public static bool IsRunningContinuation => InlineContinuationRunner.IsRunning;
+
+    /// <summary>The loop whose continuation the calling thread is running, or null.</summary>
+    internal static EventLoop? RunningContinuation => IsRunningContinuation ? CurrentLoop : null;
 
     /// <summary>
     /// Defers sends until the loop has run all continuations. After that, the loop offers to send after each iteration.
@@ -190,7 +193,9 @@ public sealed class EventLoop
 
     private static Lazy<EventLoop>[] CreateClientLoops()
     {
-        int count = Math.Clamp(Environment.ProcessorCount / 2, 1, MaxClientLoops);
+        // On two cores, a second loop only adds wakeups, because the kernel and the process's other threads need a core.
+        int cores = Environment.ProcessorCount;
+        int count = cores <= 2 ? 1 : Math.Min(cores, MaxClientLoops);
         Lazy<EventLoop>[] loops = new Lazy<EventLoop>[count];
         for (int i = 0; i < count; i++)
         {
