@@ -18,6 +18,35 @@ public sealed class LargeReadTests
     private static readonly StoreOptions Options = TemporaryStore.Small with { MaxCacheBytes = 4 << 20 };
 
     [Fact]
+    public async Task A_scan_does_not_fill_the_page_cache()
+    {
+        const int ReadBytes = 512 << 10;
+        const int ObjectBytes = 32 * ReadBytes;
+        using var storage = new FaultStorage();
+        ObjectStore.Create(storage, TemporaryStore.Identity, Options);
+        await using ObjectStore store = ObjectStore.Open(storage, Options);
+        var create = new StoreTransaction()
+            .Add(new CreateCollection())
+            .Add(new WriteData(Id, 0, new byte[ObjectBytes]));
+        await store.SubmitAsync(Pg, create, CancellationToken.None);
+
+        for (ulong offset = 0; offset < ObjectBytes; offset += ReadBytes)
+        {
+            using StoreBuffer? read = await store.ReadAsync(Pg, Id, offset, ReadBytes, CancellationToken.None);
+        }
+
+        // A second scan shows whether the first has left anything in the page cache.
+        int diskReads = 0;
+        storage.Fault = (call, _) => diskReads += call == DiskCall.Read ? 1 : 0;
+        for (ulong offset = 0; offset < ObjectBytes; offset += ReadBytes)
+        {
+            using StoreBuffer? read = await store.ReadAsync(Pg, Id, offset, ReadBytes, CancellationToken.None);
+        }
+
+        Assert.True(diskReads >= ObjectBytes / ReadBytes, $"only {diskReads} reads went to the disk");
+    }
+
+    [Fact]
     public async Task A_frequently_read_large_object_is_served_from_memory_with_its_latest_content()
     {
         using var storage = new FaultStorage();

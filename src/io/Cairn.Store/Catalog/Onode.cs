@@ -118,6 +118,12 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// </summary>
     public bool IsInPageCache { get; set; }
 
+    /// <summary>
+    /// The highest offset that has been read from the disk since the onode was loaded. Data beyond it is being read for
+    /// the first time, as in a scan.
+    /// </summary>
+    public ulong DiskReadEnd { get; set; }
+
     public ObjectStat Stat =>
         new(Size, Version, ModifiedUnixMs)
         {

@@ -144,7 +144,15 @@ internal sealed class ObjectReader
 
         // The segments (data files) must not be reused while they are read without the lock.
         DiskReadTracker.PinSegments(missingPieces);
-        PendingRead diskRead = new(onode, buffer, memory, count, missingPieces);
+        PendingRead diskRead = new(
+            onode,
+            buffer,
+            memory,
+            count,
+            missingPieces,
+            MayBeRepeated: offset < onode.DiskReadEnd
+        );
+        onode.DiskReadEnd = Math.Max(onode.DiskReadEnd, offset + (ulong)count);
         return new StartedRead(NextStep.ReadDisk, buffer, mode, DiskRead: diskRead);
     }
 

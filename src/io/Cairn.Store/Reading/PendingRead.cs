@@ -8,10 +8,12 @@ namespace Cairn.Store.Reading;
 /// <param name="Memory">The memory of the result, including the spare space after it.</param>
 /// <param name="Count">The length of the result.</param>
 /// <param name="Pieces">The pieces that must come from the disk.</param>
+/// <param name="MayBeRepeated">Whether the range may have been read from the disk recently.</param>
 internal readonly record struct PendingRead(
     Onode Onode,
     StoreBuffer Buffer,
     Memory<byte> Memory,
     int Count,
-    List<ExtentRead> Pieces
+    List<ExtentRead> Pieces,
+    bool MayBeRepeated
 );

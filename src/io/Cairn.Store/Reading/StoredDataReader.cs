@@ -21,7 +21,7 @@ internal sealed class StoredDataReader
     public const int MaxCachedReadBytes = 64 << 10;
 
     /// <summary>
-    /// One in this many large reads is cached, so hot data is cached soon while a one-time scan costs little.
+    /// One in this many repeated large reads is cached, so hot data is cached soon while a few scans cost little.
     /// </summary>
     /// <remarks>
     /// Source: Qureshi et al., Adaptive Insertion Policies for High Performance Caching (2007), bimodal insertion.
@@ -270,7 +270,7 @@ internal sealed class StoredDataReader
     {
         // Two caches are involved: pageCache controls the kernel's, and onVerified fills the store's own.
         bool isLarge = read.Count > MaxCachedReadBytes;
-        PageCacheMode pageCache = ChoosePageCacheMode(read.Onode, mode, isLarge);
+        PageCacheMode pageCache = ChoosePageCacheMode(read, mode, isLarge);
 
         // Only a small read adds its units to the store's cache, because a large one would evict too many.
         VerifiedUnitCallback? onVerified = mode == CacheMode.Bypass || isLarge ? null : _addToCache;
@@ -301,7 +301,7 @@ internal sealed class StoredDataReader
         }
     }
 
-    private static PageCacheMode ChoosePageCacheMode(Onode onode, CacheMode mode, bool isLarge)
+    private static PageCacheMode ChoosePageCacheMode(in PendingRead read, CacheMode mode, bool isLarge)
     {
         if (mode != CacheMode.Random)
         {
@@ -313,12 +313,12 @@ internal sealed class StoredDataReader
             return PageCacheMode.Fill;
         }
 
-        if (onode.IsInPageCache)
+        if (read.Onode.IsInPageCache)
         {
             return PageCacheMode.PreferCached;
         }
 
-        bool isChosenForCaching = Random.Shared.Next(LargeReadCacheInterval) == 0;
+        bool isChosenForCaching = read.MayBeRepeated && Random.Shared.Next(LargeReadCacheInterval) == 0;
         return isChosenForCaching ? PageCacheMode.Fill : PageCacheMode.Bypass;
     }
 
