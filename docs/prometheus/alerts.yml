@@ -94,7 +94,8 @@ groups:
           command: "cairn osd df; cairn osd set-ratios --full 0.97"
       - alert: CairnNearlyFull
         expr: >-
-          (ceph_health_detail{name=~"OSD_NEARFULL|OSD_BACKFILLFULL|PG_BACKFILL_FULL"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"OSD_NEARFULL|OSD_BACKFILLFULL|PG_BACKFILL_FULL|OSD_WRITES_THROTTLED"} == 1)
+          unless on (cluster, name) cairn_health_muted
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -239,6 +239,21 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void An_OSD_whose_cleaning_slows_writes_down_is_reported_until_it_becomes_cheap()
+    {
+        World world = CreateHealthyCluster();
+        OsdStat costly = Stat(world, 0, used: 82);
+        costly.CleaningCostPercent = 340;
+        _stats.Record(world.Map, costly, [], world.NowMs);
+        Assert.Equal(["OSD_WRITES_THROTTLED"], Codes(Evaluate(world)));
+
+        OsdStat cheap = Stat(world, 0, used: 82);
+        cheap.CleaningCostPercent = 120;
+        _stats.Record(world.Map, cheap, [], world.NowMs);
+        Assert.Empty(Codes(Evaluate(world)));
+    }
+
+    [Fact]
     public void An_OSD_that_rejects_writes_is_full_regardless_of_its_utilization()
     {
         World world = CreateHealthyCluster();

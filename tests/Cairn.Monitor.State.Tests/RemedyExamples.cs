@@ -198,6 +198,7 @@ internal static class RemedyExamples
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
             "PG_DAMAGED" => [Running(), WithUnrepairableObject()],
             "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => [WithOverloadedOsd()],
+            "OSD_WRITES_THROTTLED" => [WithOverloadedOsd()],
             "PG_BACKFILL_FULL" => [WithBlockedBackfill()],
             "POOL_NOT_FAULT_TOLERANT" =>
             [

@@ -56,6 +56,21 @@ internal static class AgedCommands
         }
     }
 
+    /// <summary>Removes an object and writes it again, as the expiry and the upload of a backup would.</summary>
+    private static async Task ReplaceAsync(PoolContext pool, string name, byte[] data)
+    {
+        try
+        {
+            await pool.RemoveAsync(name);
+        }
+        catch (ObjectNotFoundException)
+        {
+            // Another worker is replacing the same object.
+        }
+
+        await pool.WriteFullAsync(name, data);
+    }
+
     /// <summary>
     /// Runs one kind of operation on random objects or omap keys of the pool "bench". A fill writes each object once.
     /// </summary>
@@ -109,6 +124,9 @@ internal static class AgedCommands
                     await Task.Delay(100);
                 }
 
+                break;
+            case "replace":
+                await ReplaceAsync(pool, $"o.{item}", data);
                 break;
             case "read":
                 int read = await pool.ReadAsync($"o.{item}", offset, data.AsMemory());

@@ -23,6 +23,9 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     /// <summary>The bad copies of the store's own metadata that were found when it was opened.</summary>
     IReadOnlyList<MetadataRepair> MetadataRepairs { get; }
 
+    /// <summary>The cleaning that has slowed writers down since the store was opened.</summary>
+    CleaningCost CleaningCost { get; }
+
     /// <summary>
     /// Applies a transaction atomically. It is visible to all reads when this method returns, and
     /// <paramref name="sink"/> is notified when it is on stable storage. The transactions of one PG become durable in

@@ -51,6 +51,8 @@ public sealed class ObjectStore : IObjectStore
     public StoreUsage Usage =>
         new(_engine.Space.TotalBytes, _engine.Space.UsedBytes, _engine.Catalog.DataBytes, _engine.Catalog.ObjectCount);
 
+    public CleaningCost CleaningCost => _engine.CleaningCost.Total;
+
     public LatencyMeter CommitLatency => _commits.Latency;
 
     public LatencyMeter ReadLatency => View.DiskLatency;

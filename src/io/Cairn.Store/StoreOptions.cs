@@ -126,13 +126,6 @@ public sealed record StoreOptions
     public int OnodeCacheSize { get; init; } = 16 << 10;
 
     /// <summary>
-    /// The fraction of the space that data may not use, so that deletes and metadata updates still work and cleaning
-    /// stays cheap. Measured write amplification for random 4 KiB overwrites of a store that is 80% full: 3.4 at 0.05,
-    /// 3.1 at 0.1, and 2.9 at 0.15.
-    /// </summary>
-    public double ReserveRatio { get; init; } = 0.15;
-
-    /// <summary>
     /// Derives the limits from a process's memory target: 1/8 each for the index and in-flight data, 1/16 each for
     /// staged data (including spare arrays) and large read buffers, 1/32 for aligned copies, and a proportional onode
     /// count. These limits are rarely all reached together. The cache starts at 1/8, and the owner then assigns it the

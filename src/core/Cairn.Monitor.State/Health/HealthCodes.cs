@@ -61,6 +61,7 @@ public static class HealthCodes
         "OSD_SLOW_PING_TIME_BACK",
         "OSD_SLOW_PING_TIME_FRONT",
         "OSD_TOO_MANY_REPAIRS",
+        "OSD_WRITES_THROTTLED",
         "PG_AVAILABILITY",
         "PG_BACKFILL_FULL",
         "PG_DEGRADED",

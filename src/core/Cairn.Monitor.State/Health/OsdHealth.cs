@@ -14,6 +14,9 @@ internal static class OsdHealth
     // Ceph's mon_osd_warn_num_repaired: a disk that often needs repair is about to fail.
     private const ulong ReadErrorWarningThreshold = 10;
 
+    /// <summary>At this cost, cleaning takes six times as much of the disk's bandwidth as the writes themselves.</summary>
+    private const uint CleaningCostWarningPercent = 250;
+
     /// <summary>The time that a report may take beyond its interval, for example to reach another monitor.</summary>
     private const long ReportDelayMs = 2000;
 
@@ -41,6 +44,7 @@ internal static class OsdHealth
         CheckPlacement(input.Map, checks);
         CheckClaimedHosts(input, checks);
         CheckFullOsds(input, checks);
+        CheckCleaning(input, checks);
         CheckSlowOps(input, checks);
         CheckRepairs(input, checks);
         CheckFlags(input.Map, checks);
@@ -260,6 +264,26 @@ internal static class OsdHealth
         }
 
         return string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {GetUsedRatio(stat):P0} full");
+    }
+
+    /// <summary>Reports the OSDs that are fuller than their rate of overwrites and removals allows.</summary>
+    private static void CheckCleaning(HealthInput input, HealthCheckCollector checks)
+    {
+        List<string> details = [];
+        foreach (OsdStat stat in input.GetUpOsdStats())
+        {
+            if (stat.CleaningCostPercent >= CleaningCostWarningPercent)
+            {
+                string cost = (stat.CleaningCostPercent / 100.0).ToString("F1", CultureInfo.InvariantCulture);
+                details.Add(
+                    $"{DescribeUsage(stat)}, and must move {cost} bytes to make room for each byte that is written"
+                );
+            }
+        }
+
+        checks.AddIfAny("OSD_WRITES_THROTTLED", HealthSeverity.HealthWarn, details, count =>
+            $"writes are slowed down on {count} OSD(s) that are too full for their workload"
+        );
     }
 
     private static void CheckSlowOps(HealthInput input, HealthCheckCollector checks)

@@ -106,7 +106,7 @@ public sealed class RemedyCatalog
             "PG_ORPHANED" => ForEach(names, _daemons.ForOrphanedPgs),
 
             "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => _space.ForShortage(),
-            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" => _space.ForShortage(),
+            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" or "OSD_WRITES_THROTTLED" => _space.ForShortage(),
             "OSD_FULL" or "PG_RECOVERY_FULL" => _space.ForFullOsds(),
             "POOL_FULL" or "POOL_NEAR_FULL" => ForEach(check.Subjects, SpaceRemedies.ForQuota),
             "POOL_NO_REDUNDANCY" => ForEach(names, _widening.ForSingleReplica),

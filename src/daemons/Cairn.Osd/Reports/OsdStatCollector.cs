@@ -32,6 +32,8 @@ internal sealed class OsdStatCollector(
     /// <summary>The minimum wait for memory that is reported. Busy clients wait briefly all the time.</summary>
     private const long ShortageThresholdMs = 5000;
 
+    private readonly CleaningCostTracker _cleaningCost = new();
+
     /// <summary>Returns the current statistics, and resets the slowest heartbeat for the next report.</summary>
     public OsdStat Collect()
     {
@@ -40,6 +42,7 @@ internal sealed class OsdStatCollector(
         IReadOnlyList<Shard> shards = services.Shards.All;
         StoreUsage usage = services.Space.Usage;
         int damagedMetadataCopies = services.Store.MetadataRepairs.Count(static repair => repair.WasDamaged);
+        double cleaningCost = _cleaningCost.Update(services.Store.CleaningCost, services.Clock.MonotonicMs);
         var stat = new OsdStat
         {
             Osd = services.Whoami.Value,
@@ -49,6 +52,7 @@ internal sealed class OsdStatCollector(
             AvailableBytes = (ulong)Math.Max(0, usage.TotalBytes - usage.UsedBytes),
             StoredBytes = (ulong)usage.DataBytes,
             Full = services.Space.IsFull,
+            CleaningCostPercent = (uint)(100 * cleaningCost),
             Pgs = (uint)shards.Sum(static s => s.Stats.Pgs),
             ReadErrors = (ulong)(shards.Sum(static s => s.Stats.ReadErrors) + damagedMetadataCopies),
             SlowOps = (uint)shards.Sum(static s => s.Stats.SlowOps),

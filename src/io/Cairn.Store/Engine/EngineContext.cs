@@ -139,6 +139,8 @@ internal sealed class EngineContext : IDisposable
     /// </summary>
     public WritePacer CleanerPacer { get; }
 
+    public CleaningCostMeter CleaningCost { get; } = new();
+
     /// <summary>
     /// Slows writers down when merging falls behind. It counts the bytes that are added to the index.
     /// </summary>
@@ -343,7 +345,7 @@ internal sealed class EngineContext : IDisposable
         long metadataBytes = 0;
         if (Storage.FastBytes is null)
         {
-            metadataBytes = MaxWalBytes + (Superblock.CapacityBytes / StoreSpace.IndexShareDivisor);
+            metadataBytes = MaxWalBytes + StoreSpace.GetIndexShareBytes(Superblock);
         }
 
         long dataBytes = Superblock.CapacityBytes - metadataBytes;

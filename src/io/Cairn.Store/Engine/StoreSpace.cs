@@ -1,3 +1,4 @@
+using Cairn.Store.Layout;
 using Cairn.Store.Segments;
 
 namespace Cairn.Store.Engine;
@@ -8,8 +9,29 @@ internal sealed class StoreSpace(EngineContext engine)
     /// <summary>The space that an index needs as a multiple of its runs, which grow during a merge.</summary>
     private const int IndexSpaceFactor = 2;
 
-    /// <summary>The index may use this fraction of a single device before it takes space from the data.</summary>
-    public const int IndexShareDivisor = 32;
+    /// <summary>
+    /// The share of a large device that is kept for the index. The index of large objects needs about a third of that.
+    /// </summary>
+    private const int IndexShareDivisor = 256;
+
+    /// <summary>The index gets at most this share of a small device before it takes space from the data.</summary>
+    private const int SmallDeviceIndexShareDivisor = 32;
+
+    /// <summary>
+    /// The share of a large store's slots that data may not use, so that the cleaner always finds a segment that is worth
+    /// cleaning. It suffices for data that is rarely overwritten. Other workloads need a store that is less full, and
+    /// <see cref="CleaningCostMeter"/> shows when.
+    /// </summary>
+    private const double MinReserveRatio = 0.05;
+
+    /// <summary>
+    /// A smaller store reserves at least this many slots, because its open segments, its WAL files and the slots that
+    /// wait for a checkpoint come out of the reserve.
+    /// </summary>
+    private const int MinReserveSlots = 36;
+
+    /// <summary>The largest share of its slots that a small store reserves.</summary>
+    private const double MaxReserveRatio = 0.15;
 
     /// <summary>The slots that do not count as capacity, in addition to those of the cleaner and the WAL.</summary>
     private const int ExtraReservedSlots = 3;
@@ -68,9 +90,14 @@ internal sealed class StoreSpace(EngineContext engine)
             long slots = Math.Min(segments.PlannedSlots, slotsWithIndex);
             long reservedSlots = segments.SlotsForCleaning + engine.WalFileManager.SegmentsHeld + ExtraReservedSlots;
 
-            long slotBytes = (slots - reservedSlots) * segments.SegmentBytes;
-            long usableBytes = (long)(slotBytes * (1 - engine.Options.ReserveRatio));
-            return Math.Max(0, usableBytes);
+            long dataSlots = slots - reservedSlots;
+            if (dataSlots <= 0)
+            {
+                return 0;
+            }
+
+            double reserveRatio = Math.Clamp((double)MinReserveSlots / dataSlots, MinReserveRatio, MaxReserveRatio);
+            return (long)(dataSlots * segments.SegmentBytes * (1 - reserveRatio));
         }
     }
 
@@ -114,9 +141,19 @@ internal sealed class StoreSpace(EngineContext engine)
                 return 0;
             }
 
-            long shareBytes = engine.Superblock.CapacityBytes / IndexShareDivisor;
-            return Math.Max(0, engine.Manifest.RunBytes - shareBytes);
+            return Math.Max(0, engine.Manifest.RunBytes - GetIndexShareBytes(engine.Superblock));
         }
+    }
+
+    /// <summary>Returns the space that the index may use on a single device before it takes any from the data.</summary>
+    public static long GetIndexShareBytes(Superblock superblock)
+    {
+        long growthBytes = (long)MinIndexGrowthSegments * superblock.SegmentBytes;
+        return Math.Clamp(
+            growthBytes,
+            superblock.CapacityBytes / IndexShareDivisor,
+            superblock.CapacityBytes / SmallDeviceIndexShareDivisor
+        );
     }
 
     private static long? ComputeMaxIndexBytes(EngineContext engine)

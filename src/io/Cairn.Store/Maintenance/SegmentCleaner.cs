@@ -33,8 +33,10 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// </summary>
     private const int CandidateDivisor = 256;
 
-    /// <summary>A segment with more live data than this is not worth cleaning.</summary>
-    private const long MaxLivePercent = 90;
+    /// <summary>
+    /// A segment with more live data than this is not worth cleaning. The store's reserve keeps the average below it.
+    /// </summary>
+    private const long MaxLivePercent = 98;
 
     /// <summary>For pacing, reading a whole segment counts as this fraction of the work of cleaning it.</summary>
     private const int ReadShareDivisor = 4;
@@ -107,6 +109,14 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         if (!madeProgress)
         {
             ExcludeFromCleaning(victim);
+        }
+
+        if (engine.Segments.CleanerLag > MaxUnpacedLag)
+        {
+            engine.CleaningCost.Record(
+                movedBytes: liveBytesBefore,
+                freedBytes: engine.Segments.SegmentBytes - liveBytesBefore
+            );
         }
 
         return true;

@@ -22,6 +22,9 @@ internal sealed class SlotPool(IBlockStorage storage, int segmentBytes, int slot
     /// </summary>
     private const int MaxHeadroomSlots = 96;
 
+    /// <summary>Beyond this many slots, the headroom grows more slowly, so that it stays within the store's reserve.</summary>
+    private const int SmallStoreHeadroomSlots = 20;
+
     /// <summary>The number of free slots that are searched for one that has been written before.</summary>
     private const int MaxSearchedSlots = 256;
 
@@ -95,7 +98,14 @@ internal sealed class SlotPool(IBlockStorage storage, int segmentBytes, int slot
     /// The number of slots that the cleaner keeps free beyond the reserve. The more slots are kept free, the fuller the
     /// others are, and the more cleaning costs.
     /// </summary>
-    public int HeadroomSlots => Math.Clamp(_slotsAvailable / 12, 1, MaxHeadroomSlots);
+    public int HeadroomSlots
+    {
+        get
+        {
+            int limit = Math.Clamp(_slotsAvailable / 40, SmallStoreHeadroomSlots, MaxHeadroomSlots);
+            return Math.Clamp(_slotsAvailable / 12, 1, limit);
+        }
+    }
 
     public int FreeSlotsAtStartOfCleaning => ReservedSlots + HeadroomSlots;
 
