@@ -50,8 +50,6 @@ internal sealed class ClientWriteHandler(
 
     private static readonly StepResult[] PlainWriteResults = [StepResult.Done];
 
-    private WriteMerger Merger => field ??= new WriteMerger(MayRun);
-
     /// <summary>
     /// Executes a write. If the write depends on stored data, it locks the entire object, and is executed again when
     /// that data has arrived.
@@ -77,7 +75,7 @@ internal sealed class ClientWriteHandler(
         // The writes to a replicated object are pipelined instead.
         if (!pg.Backend.HasWholeCopies)
         {
-            Merger.UpdateFollowers(op, id, lockState);
+            WriteMerger.UpdateFollowers(op, lockState, MayRun);
         }
 
         ExecuteOrFetch(op, id, lockState, fetched);
@@ -85,14 +83,14 @@ internal sealed class ClientWriteHandler(
     }
 
     /// <summary>Whether a queued write would be executed now, if it were the first in its object's queue.</summary>
-    private bool MayRun(WaitingOp op, ObjectId id)
+    private bool MayRun(WaitingOp op)
     {
         if (pauses.IsPaused(op) || TryFindOriginal(op, out _))
         {
             return false;
         }
 
-        return FindRejectionReason(op, id) is null;
+        return FindRejectionReason(op, op.Op.Object!.HeadId) is null;
     }
 
     /// <summary>
@@ -103,22 +101,27 @@ internal sealed class ClientWriteHandler(
     private void ExecuteOrFetch(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
         // Each write of a group gets a version of its own, and the object gets that of the last.
-        Eversion version = writeReplicator.GetVersionAfter(op.Followers.Count);
+        Eversion version = writeReplicator.PeekVersion(op.Followers.Count);
         var changes = new StoreTransaction();
         OpOutcome outcome = Execute(op, id, version, changes, fetched);
         bool needsGather = pg.Backend.NeedsGather(op, outcome, changes);
         OpError? planError = needsGather ? pg.Backend.GetPlanError(op) : null;
 
         bool hasFailed = outcome.Status != OpStatus.Ok || planError is not null;
-        if (hasFailed && WriteMerger.TrySeparate(op))
+        if (hasFailed && op.HasFollowers)
         {
+            WriteMerger.Separate(op);
             ExecuteOrFetch(op, id, lockState, fetched);
+            return;
         }
-        else if (planError is not null)
+
+        if (planError is not null)
         {
             Reject(op, id, lockState, planError);
+            return;
         }
-        else if (needsGather)
+
+        if (needsGather)
         {
             // In an erasure-coded pool, the write needs more from other shards, or must wait for memory. The backend
             // keeps what it gathers, so fetched is unchanged.
@@ -236,7 +239,7 @@ internal sealed class ClientWriteHandler(
         // The log entry records the changed ranges for recovery. The last shard stands in for all shards there, because
         // it holds parity, which changes wherever any other shard does.
         StoreTransaction loggedChanges = shards is null ? changes : shards[^1];
-        WaitingOp last = op.Followers.Count == 0 ? op : op.Followers[^1];
+        WaitingOp last = op.HasFollowers ? op.Followers[^1] : op;
         LogEntry entry = CreateLogEntry(last, id, outcome, version, loggedChanges);
         LogEntry[] merged = CreateMergedEntries(op, entry);
 
@@ -272,7 +275,7 @@ internal sealed class ClientWriteHandler(
     /// <summary>Creates the entries of all writes in a group except the last, whose entry has the changes.</summary>
     private LogEntry[] CreateMergedEntries(WaitingOp first, LogEntry last)
     {
-        if (first.Followers.Count == 0)
+        if (!first.HasFollowers)
         {
             return [];
         }
@@ -281,7 +284,7 @@ internal sealed class ClientWriteHandler(
         for (int i = 0; i < entries.Length; i++)
         {
             WaitingOp op = i == 0 ? first : first.Followers[i - 1];
-            Eversion version = writeReplicator.GetVersionAfter(i);
+            Eversion version = writeReplicator.PeekVersion(i);
             entries[i] = new LogEntry(
                 LogEntryKind.Merged,
                 last.Object,
@@ -401,7 +404,10 @@ internal sealed class ClientWriteHandler(
     private void Reject(WaitingOp op, ObjectId id, ObjectLockState lockState, OpError error)
     {
         // Any followers stay in the queue, and are checked when it is their turn.
-        WriteMerger.TrySeparate(op);
+        if (op.HasFollowers)
+        {
+            WriteMerger.Separate(op);
+        }
 
         OpOutcome outcome = OpOutcome.CreateRejected(error.Status, error.Message);
         Submit(op, id, lockState, outcome, writeReplicator.NextVersion, new StoreTransaction());
@@ -415,8 +421,9 @@ internal sealed class ClientWriteHandler(
         {
             ResumeWrite(op, id, lockState, fetched);
         }
-        else if (WriteMerger.TrySeparate(op))
+        else if (op.HasFollowers)
         {
+            WriteMerger.Separate(op);
             ObjectLockTable.RequeueAtFront(op, lockState);
         }
         else if (!fetcher.TryRequeueAfterError(op, id, lockState, error))

@@ -1,4 +1,3 @@
-using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
@@ -14,33 +13,26 @@ namespace Cairn.Pg.Clients;
 /// The followers stay in the object's queue until they are logged. If anything prevents that, such as an error or the
 /// end of the interval, they are therefore ordinary waiting operations.
 /// </remarks>
-/// <param name="mayRun">Whether a queued write would be executed now, if it were the first in its queue.</param>
-internal sealed class WriteMerger(Func<WaitingOp, ObjectId, bool> mayRun)
+internal static class WriteMerger
 {
     /// <summary>Larger groups would save little, and would delay the reply to their first write.</summary>
     private const long MaxBytes = 4 << 20;
 
     /// <summary>
-    /// Separates a write from its followers for good. An error of a group may be caused by any of its writes, and must
-    /// not fail the others.
+    /// Separates a write from its followers permanently. They stay in the queue. An error of a group may be caused by any
+    /// of its writes, and must not fail the others.
     /// </summary>
-    /// <returns>False if the write has no followers, so that the error is its own.</returns>
-    public static bool TrySeparate(WaitingOp op)
+    public static void Separate(WaitingOp op)
     {
-        if (op.Followers.Count == 0)
-        {
-            return false;
-        }
-
         op.MustRunAlone = true;
         SetFollowers(op, []);
-        return true;
     }
 
     /// <summary>Sets the followers of a write that is about to be executed.</summary>
-    public void UpdateFollowers(WaitingOp op, ObjectId id, ObjectLockState lockState)
+    /// <param name="mayRun">Whether a queued write would be executed now, if it were the first in its queue.</param>
+    public static void UpdateFollowers(WaitingOp op, ObjectLockState lockState, Func<WaitingOp, bool> mayRun)
     {
-        IReadOnlyList<WaitingOp> candidates = FindCandidates(op, id, lockState);
+        IReadOnlyList<WaitingOp> candidates = FindCandidates(op, lockState, mayRun);
 
         // The old data has been gathered for the present group, so writes that have arrived since do not join it.
         bool hasBegun = op.BackendState is not null;
@@ -64,7 +56,7 @@ internal sealed class WriteMerger(Func<WaitingOp, ObjectId, bool> mayRun)
     private static long GetBytes(WaitingOp plainWrite) => plainWrite.Op.Steps[0].PayloadBytes;
 
     /// <summary>Returns the writes at the front of the queue, up to the first operation that cannot be merged.</summary>
-    private List<WaitingOp> FindCandidates(WaitingOp op, ObjectId id, ObjectLockState lockState)
+    private static List<WaitingOp> FindCandidates(WaitingOp op, ObjectLockState lockState, Func<WaitingOp, bool> mayRun)
     {
         List<WaitingOp> candidates = [];
         if (op.MustRunAlone || !IsPlainWrite(op))
@@ -81,7 +73,7 @@ internal sealed class WriteMerger(Func<WaitingOp, ObjectId, bool> mayRun)
                 continue;
             }
 
-            if (!CanFollow(next, op, candidates) || !mayRun(next, id))
+            if (!CanFollow(next, op, candidates) || !mayRun(next))
             {
                 break;
             }

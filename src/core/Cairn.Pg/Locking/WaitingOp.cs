@@ -59,6 +59,8 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// <summary>The queued writes that are executed together with this one, as a group.</summary>
     public IReadOnlyList<WaitingOp> Followers { get; set; } = [];
 
+    public bool HasFollowers => Followers.Count > 0;
+
     /// <summary>Whether this write has failed together with followers, so that it is executed without any.</summary>
     public bool MustRunAlone { get; set; }
 
@@ -73,7 +75,7 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// <summary>Returns the steps of the operation and of its followers, in order.</summary>
     public IReadOnlyList<ObjectOp> GetStepsWithFollowers()
     {
-        if (Followers.Count == 0)
+        if (!HasFollowers)
         {
             return Op.Steps;
         }

@@ -77,6 +77,19 @@ internal sealed class PgLog
 
     public Eversion GetVersionAt(int index) => _slots[DupCount + index].Version;
 
+    /// <summary>Returns the version of an entry, or that of the entry into which it was merged.</summary>
+    public Eversion GetEndOfGroupAt(int index)
+    {
+        while (IsMergedAt(index))
+        {
+            index++;
+        }
+
+        return GetVersionAt(index);
+    }
+
+    public bool IsMergedAt(int index) => _slots[DupCount + index].Kind == LogEntryKind.Merged;
+
     /// <summary>Lists the dups, oldest first.</summary>
     public List<DupEntry> ListDups()
     {
@@ -237,6 +250,10 @@ internal sealed class PgLog
             Head = version;
         }
 
+        Invariant.Require(
+            Count == 0 || !IsMergedAt(Count - 1),
+            $"a log must not be rewound to the merged write {version}"
+        );
         return rewound;
     }
 

@@ -71,10 +71,10 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
     public bool IsFull(PeerId replica) => _fullReplicas.Contains(replica);
 
-    public Eversion NextVersion => GetVersionAfter(skippedEntries: 0);
+    public Eversion NextVersion => PeekVersion(skippedEntries: 0);
 
     /// <summary>Returns the version that an entry gets if this many others are logged before it.</summary>
-    public Eversion GetVersionAfter(int skippedEntries) =>
+    public Eversion PeekVersion(int skippedEntries) =>
         new(pg.Interval.Since, pg.Log.Head.Version + (ulong)skippedEntries + 1);
 
     public void EndInterval()
@@ -197,7 +197,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
 
-        Eversion expected = GetVersionAfter(mergedCount);
+        Eversion expected = PeekVersion(mergedCount);
         Invariant.Require(
             entry.Version == expected,
             $"the next write of pg {pg.Id} must have version {expected}, not {entry.Version}"
@@ -506,7 +506,9 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         }
 
         int trimCount = Math.Min(excess, MaxTrimBatches * batchSize);
-        Eversion trimTo = pg.Log.GetVersionAt(trimCount - 1);
+
+        // The tail must not be inside a group of merged writes, because peering can rewind a log to its tail.
+        Eversion trimTo = pg.Log.GetEndOfGroupAt(trimCount - 1);
         if (trimTo >= Committed)
         {
             trimTo = Committed > pg.Log.Tail ? Committed : pg.Log.Tail;

@@ -135,7 +135,7 @@ internal sealed class UnsafeWriteFinder(PgContext pg)
     {
         // A merged write that stayed in the log would be acknowledged when it is resent, although its data was discarded.
         int index = pg.Log.IndexAtOrBefore(entry.Version);
-        while (index > 0 && pg.Log[index - 1].Kind == LogEntryKind.Merged)
+        while (index > 0 && pg.Log.IsMergedAt(index - 1))
         {
             index--;
         }
