@@ -127,6 +127,21 @@ public sealed class SegmentCleanerTests
     }
 
     [Fact]
+    public async Task Cleaning_that_writers_wait_for_is_counted_as_its_cost()
+    {
+        FaultStorage storage = await CreateFragmentedStore();
+        using EngineContext engine = StoreLoader.Load(storage, Options);
+        ExhaustSegmentsOnFirstRead(storage, engine, AppendStream.Bulk);
+        using var mover = new ExtentMover(engine, AppendStream.Clean);
+        using var segmentCleaner = new SegmentCleaner(engine, mover);
+
+        segmentCleaner.Run();
+
+        long freedBytes = engine.Segments.SegmentBytes - mover.BytesWritten;
+        Assert.Equal(new CleaningCost(mover.BytesWritten, freedBytes), engine.CleaningCost.Total);
+    }
+
+    [Fact]
     public async Task Segments_with_pending_appends_are_not_cleaned()
     {
         FaultStorage storage = await CreateFragmentedStore();

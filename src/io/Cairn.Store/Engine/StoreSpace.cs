@@ -10,28 +10,13 @@ internal sealed class StoreSpace(EngineContext engine)
     private const int IndexSpaceFactor = 2;
 
     /// <summary>
-    /// The share of a large device that is kept for the index. The index of large objects needs about a third of that.
+    /// The share of a large device that is kept for the index. Large objects need a sixth of that, and volumes that have
+    /// been overwritten at random need most of it.
     /// </summary>
-    private const int IndexShareDivisor = 256;
+    private const int IndexShareDivisor = 128;
 
-    /// <summary>The index gets at most this share of a small device before it takes space from the data.</summary>
-    private const int SmallDeviceIndexShareDivisor = 32;
-
-    /// <summary>
-    /// The share of a large store's slots that data may not use, so that the cleaner always finds a segment that is worth
-    /// cleaning. It suffices for data that is rarely overwritten. Other workloads need a store that is less full, and
-    /// <see cref="CleaningCostMeter"/> shows when.
-    /// </summary>
-    private const double MinReserveRatio = 0.05;
-
-    /// <summary>
-    /// A smaller store reserves at least this many slots, because its open segments, its WAL files and the slots that
-    /// wait for a checkpoint come out of the reserve.
-    /// </summary>
-    private const int MinReserveSlots = 36;
-
-    /// <summary>The largest share of its slots that a small store reserves.</summary>
-    private const double MaxReserveRatio = 0.15;
+    /// <summary>An index that takes more than this share of a single device is large, and is merged more eagerly.</summary>
+    private const int LargeIndexShareDivisor = 32;
 
     /// <summary>The slots that do not count as capacity, in addition to those of the cleaner and the WAL.</summary>
     private const int ExtraReservedSlots = 3;
@@ -53,7 +38,10 @@ internal sealed class StoreSpace(EngineContext engine)
     public double IndexUsage => _maxIndexBytes is long max ? (double)engine.Manifest.RunBytes / Math.Max(max, 1) : 0;
 
     /// <summary>Whether the index makes up a noticeable part of the usage.</summary>
-    public bool IsIndexLarge => IndexUsage > LargeIndexUsage || ExcessIndexBytes > 0;
+    public bool IsIndexLarge =>
+        HasFastDevice
+            ? IndexUsage > LargeIndexUsage
+            : engine.Manifest.RunBytes > engine.Superblock.CapacityBytes / LargeIndexShareDivisor;
 
     /// <summary>Whether the index is so large that the space of deleted records should be reclaimed soon.</summary>
     public bool IsIndexNearlyFull => IndexUsage > NearlyFullIndexUsage || IsIndexCrowdingOutData;
@@ -96,7 +84,7 @@ internal sealed class StoreSpace(EngineContext engine)
                 return 0;
             }
 
-            double reserveRatio = Math.Clamp((double)MinReserveSlots / dataSlots, MinReserveRatio, MaxReserveRatio);
+            double reserveRatio = CleaningLimits.GetReserveRatio(dataSlots, segments.SegmentBytes);
             return (long)(dataSlots * segments.SegmentBytes * (1 - reserveRatio));
         }
     }
@@ -148,12 +136,10 @@ internal sealed class StoreSpace(EngineContext engine)
     /// <summary>Returns the space that the index may use on a single device before it takes any from the data.</summary>
     public static long GetIndexShareBytes(Superblock superblock)
     {
-        long growthBytes = (long)MinIndexGrowthSegments * superblock.SegmentBytes;
-        return Math.Clamp(
-            growthBytes,
-            superblock.CapacityBytes / IndexShareDivisor,
-            superblock.CapacityBytes / SmallDeviceIndexShareDivisor
-        );
+        // A small device would otherwise have too little room for a merge.
+        long roomToGrow = (long)MinIndexGrowthSegments * superblock.SegmentBytes;
+        long minBytes = Math.Min(roomToGrow, superblock.CapacityBytes / LargeIndexShareDivisor);
+        return Math.Max(minBytes, superblock.CapacityBytes / IndexShareDivisor);
     }
 
     private static long? ComputeMaxIndexBytes(EngineContext engine)

@@ -15,15 +15,20 @@ internal static class ExtentLayout
     /// </summary>
     public const int ChunkBytes = 128 << 10;
 
-    /// <summary>Data is block-aligned if the padding is at most its length divided by this value.</summary>
-    public const int PaddingDivisor = 8;
+    /// <summary>
+    /// Data that is moved is block-aligned if the padding is at most its length divided by this value. Padding does not count as used
+    /// space, so every store has to reserve that much.
+    /// </summary>
+    public const int PaddingDivisor = 64;
 
-    /// <summary>Whether data of this length can be block-aligned with little padding.</summary>
-    public static bool ShouldBlockAlign(int length)
-    {
-        int padding = AlignedBuffer.RoundUp(length) - length;
-        return padding <= length / PaddingDivisor;
-    }
+    /// <summary>Data in the WAL may have more padding, because it is then not written again unless space is needed.</summary>
+    private const int WalPaddingDivisor = 8;
+
+    /// <summary>Whether data of this length can be block-aligned with little padding when it is moved.</summary>
+    public static bool ShouldBlockAlign(int length) => GetPadding(length) <= length / PaddingDivisor;
+
+    /// <summary>Whether data of this length is block-aligned in the WAL.</summary>
+    public static bool ShouldBlockAlignInWal(int length) => GetPadding(length) <= length / WalPaddingDivisor;
 
     public static int GetChecksumUnitCount(int storedLength) => (storedLength + UnitBytes - 1) / UnitBytes;
 
@@ -40,4 +45,6 @@ internal static class ExtentLayout
 
         return checksums;
     }
+
+    private static int GetPadding(int length) => AlignedBuffer.RoundUp(length) - length;
 }

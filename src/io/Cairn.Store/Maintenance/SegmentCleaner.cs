@@ -33,11 +33,6 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// </summary>
     private const int CandidateDivisor = 256;
 
-    /// <summary>
-    /// A segment with more live data than this is not worth cleaning. The store's reserve keeps the average below it.
-    /// </summary>
-    private const long MaxLivePercent = 98;
-
     /// <summary>For pacing, reading a whole segment counts as this fraction of the work of cleaning it.</summary>
     private const int ReadShareDivisor = 4;
 
@@ -59,6 +54,9 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
 
     /// <summary>The buffer for reading a whole segment, or null while the cleaner is idle.</summary>
     private AlignedBuffer? _content;
+
+    /// <summary>Whether writers have been slowed down since the cleaning of the current segment began.</summary>
+    private bool _hasPacedWriters;
 
     /// <summary>Cleans one segment. Its space is free after the next checkpoint.</summary>
     /// <returns>False if there was nothing worth cleaning, or no space for the data.</returns>
@@ -99,6 +97,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     private bool Clean(Segment victim)
     {
         long liveBytesBefore = victim.LiveBytes;
+        _hasPacedWriters = false;
         if (!TryReadAndMove(victim, liveBytesBefore))
         {
             return false;
@@ -111,7 +110,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             ExcludeFromCleaning(victim);
         }
 
-        if (engine.Segments.CleanerLag > MaxUnpacedLag)
+        if (_hasPacedWriters)
         {
             engine.CleaningCost.Record(
                 movedBytes: liveBytesBefore,
@@ -174,7 +173,8 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             return false;
         }
 
-        long maxLiveBytes = engine.Segments.SegmentBytes * MaxLivePercent / 100;
+        int segmentBytes = engine.Segments.SegmentBytes;
+        double maxLiveBytes = segmentBytes * CleaningLimits.GetMaxLiveRatio(segmentBytes);
         if (segment.LiveBytes <= 0 || segment.LiveBytes > maxLiveBytes)
         {
             return false;
@@ -473,6 +473,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             return;
         }
 
+        _hasPacedWriters = true;
         double share = Math.Max(MinWriterShare, 2 - (2 * lag));
         engine.CleanerPacer.Grant((long)(reclaimedBytes * share));
     }

@@ -54,7 +54,7 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     /// Whether the data can be block-aligned with little padding. If so, it gets its own blocks in the WAL batch, and
     /// may stay there permanently.
     /// </summary>
-    public bool FillsBlocks => ExtentLayout.ShouldBlockAlign(Length);
+    public bool FillsBlocks => ExtentLayout.ShouldBlockAlignInWal(Length);
 
     /// <summary>
     /// The number of extents that refer to the data, in memory or in index records. This and the following members are
