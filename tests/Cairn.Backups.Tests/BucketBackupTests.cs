@@ -211,7 +211,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         List<string> content = await _bucket.DescribeAsync();
         _target[$"data/{backup.Chain}/{backup.Name}/0.0"] = [1];
         BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), backup, default);
-        restore.AreLockoutsKnown = true;
+        restore.TrustsSettings = true;
         string original = _bucket.Bucket.Record.Name;
 
         BackupException taken = await Assert.ThrowsAsync<BackupException>(() => RunAsync(original));
@@ -244,7 +244,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         await _bucket.Bucket.ModifyAsync("k00", null, static v => v!.Tags.Add(new Pair { Name = "a\nb" }), default);
         await _bucket.Bucket.ModifyAsync("k01", null, static v => v!.RetentionMode = "unknown", default);
         BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), (await BackUpAsync()).Backup, default);
-        restore.AreLockoutsKnown = true;
+        restore.TrustsSettings = true;
 
         BackupException failure = await Assert.ThrowsAsync<BackupException>(RunAsync);
         ConcurrentQueue<string> lost = [];
@@ -404,7 +404,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
             Interlocked.Increment(ref requests) > 2 ? approval.Value : Task.CompletedTask
         );
         BucketRestore restore = await BucketRestore.OpenAsync(chain, backup, default);
-        restore.AreLockoutsKnown = true;
+        restore.TrustsSettings = true;
         requests = 0;
         await Assert.ThrowsAsync<S3Exception>(() => restore.RunAsync(_bucket.Store, "approved", 0, null, default));
 
@@ -586,7 +586,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
     {
         string name = $"{Guid.NewGuid():N}";
         BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), backup, default);
-        restore.AreLockoutsKnown = true;
+        restore.TrustsSettings = true;
         restore.KeepsIdentity = true;
         await restore.RunAsync(_bucket.Store, name, dataPool: 0, progress: null, default);
         return await (await TestBucket.OpenAsync(s3.Client, name)).DescribeAsync();

@@ -139,12 +139,12 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
             OsdMap map = await monitors.GetMapAsync(token);
             restore.Lockouts = Lockouts.WithDestination(map.Fsid, store.Catalog.LockoutId);
-            restore.AreLockoutsKnown = RestoresAccess || backup.Cluster == map.Fsid;
+            restore.TrustsSettings = RestoresAccess || backup.Cluster == map.Fsid;
             await restore.RunAsync(store, name, dataPool, count, token);
 
             if (restore.NeedsReview)
             {
-                string reason = restore.AreLockoutsKnown
+                string reason = restore.TrustsSettings
                     ? "its settings may be a thief's from before a lockout"
                     : "it comes from another cluster";
                 notes.Add(

@@ -54,14 +54,14 @@ internal sealed class BucketRestore
     public LockoutHistory Lockouts { get; set; } = LockoutHistory.Empty;
 
     /// <summary>
-    /// Whether <see cref="Lockouts"/> can be taken as complete: the backup is the destination's own, or an administrator
-    /// has said so.
+    /// Whether the bucket's policy and ACLs are trusted unless <see cref="Lockouts"/> has a later lockout. That is so if the
+    /// backup is the destination's own, or if an administrator has asked for it.
     /// </summary>
-    public bool AreLockoutsKnown { get; set; }
+    public bool TrustsSettings { get; set; }
 
     /// <summary>Whether the bucket must stay suspended, because a lockout may have withdrawn its settings.</summary>
     public bool NeedsReview =>
-        !AreLockoutsKnown || Header.Bucket.IsSuspended || Lockouts.HasLockoutSince(_lockoutAtBackup);
+        !TrustsSettings || Header.Bucket.IsSuspended || Lockouts.HasLockoutSince(_lockoutAtBackup);
 
     /// <summary>Returns the ID of the backup whose restore into a bucket is unfinished, or null.</summary>
     public static string? FindUnfinished(BucketRecord bucket) => bucket.Documents.GetValueOrDefault(MarkerDocument);

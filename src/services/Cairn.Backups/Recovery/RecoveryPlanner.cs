@@ -430,7 +430,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     {
         string name = described.Settings.Name;
         bool wasRemoved = cluster.S3?.Removed.Contains((RecoveryKind.User, name)) == true;
-        bool mayHaveKeys = options.RestoresAccess && !wasRemoved && !PredatesLockout();
+        bool mayBeRevoked = wasRemoved || PredatesLockout();
+        bool mayHaveKeys = options.RestoresAccess && !mayBeRevoked;
         UserDescription user = IdentityPlanner.FilterAccessKeys(described, key =>
             mayHaveKeys && source.LaterStates.Confirm(described, key)
         );
@@ -441,8 +442,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         // The restore of a single bucket creates its owner without keys. Any other user may have had them revoked.
         bool isIncomplete = source.IsOfOtherCluster && existing?.AwaitsKeys == true;
         bool lacksSuspension = described.Settings.IsSuspended && existing?.IsSuspended == false;
-        bool isCompleted = isIncomplete && (lackingKeys > 0 || lacksSuspension);
-        if (existing is not null && !isCompleted)
+        bool needsCompleting = isIncomplete && (lackingKeys > 0 || lacksSuspension);
+        if (existing is not null && !needsCompleting)
         {
             return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Exists)
             {
@@ -453,11 +454,14 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Planned)
         {
             User = user,
-            Note = DescribeOmittedKeys(user),
+            Note =
+                existing is not null && lacksSuspension
+                    ? "it is suspended, as it was in the lost cluster"
+                    : DescribeOmittedKeys(user, mayBeRevoked),
         };
     }
 
-    private string DescribeOmittedKeys(UserDescription user)
+    private string DescribeOmittedKeys(UserDescription user, bool mayBeRevoked)
     {
         if (user.OmittedKeys.Count == 0)
         {
@@ -465,7 +469,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         string reason =
-            IsTargetEncrypted && !options.RestoresAccess
+            IsTargetEncrypted && !options.RestoresAccess && !mayBeRevoked
                 ? "are restored only with --restore-access"
                 : "are unusable, may have been revoked, or were not stored because the target is not encrypted";
         return $"{user.OmittedKeys.Count} access key(s) {reason}; for a new one, run 'cairn s3 key create {user.Settings.Name}'";
