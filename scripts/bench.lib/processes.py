@@ -160,8 +160,10 @@ def describe_verdict(is_met):
 
 
 def describe_goal(ratio, goal):
-    """Returns a goal that is a minimum, and whether the ratio is within 10 % of it."""
-    return f"{goal}: {describe_verdict(ratio >= 0.9 * goal)}"
+    """Returns a goal that is a minimum, and whether the ratio meets it."""
+    if 0.9 * goal <= ratio < goal:
+        return f"{goal}: within 10 %"
+    return f"{goal}: {describe_verdict(ratio >= goal)}"
 
 
 def log(text):
