@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Security;
 using Grpc.Core;
 using Microsoft.Extensions.Logging;
@@ -394,7 +395,10 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
             GetMap = () => _objecter.Map,
             User = options.User?.Name,
         };
-        var connector = new DataConnector(dataPlane) { SpreadsConnections = options.UsesAllCores };
+        var connector = new DataConnector(dataPlane)
+        {
+            ChooseLoop = options.UsesAllCores ? EventLoop.GetNextClientLoop : null,
+        };
         return new SystemEnvironment(connector, options.User);
     }
 }

@@ -7,6 +7,7 @@ using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.Tests;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -27,16 +28,21 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         int osds = 3,
         ObjecterOptions? options = null,
         DataPlaneMode mode = DataPlaneMode.Crc,
-        DataPlaneMode? clientMode = null
+        DataPlaneMode? clientMode = null,
+        Func<EventLoop>? chooseLoop = null
     )
     {
         Osds =
         [
             .. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, CreateOptions(EntityName.Osd(i), mode))),
         ];
+        DataConnector connector = new(CreateOptions(EntityName.Client("admin"), clientMode ?? mode))
+        {
+            ChooseLoop = chooseLoop,
+        };
         Objecter = new OsdObjecter(
             options ?? new ObjecterOptions(),
-            new SystemEnvironment(new DataConnector(CreateOptions(EntityName.Client("admin"), clientMode ?? mode))),
+            new SystemEnvironment(connector),
             NullLogger.Instance
         );
         Map = CreateInitialMap();

@@ -87,6 +87,11 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
             _hasOnlySmallWrites = true;
             _batchSize = 0;
         }
+        else if (EventLoop.IsRunningContinuation)
+        {
+            // The loop that has opened the batch may be asleep, so this one must also offer to send it.
+            environment.TryDeferSends(this);
+        }
 
         AddToBatch(op);
         return true;
@@ -116,7 +121,7 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
     /// <summary>Whether the batch should wait beyond this loop iteration, so that more writes can join it.</summary>
     private bool ShouldWaitForMoreWrites()
     {
-        if (!_hasOnlySmallWrites || !_adaptiveBatchPolicy.IsEnabled)
+        if (!_isBatchOpen || !_hasOnlySmallWrites || !_adaptiveBatchPolicy.IsEnabled)
         {
             return false;
         }

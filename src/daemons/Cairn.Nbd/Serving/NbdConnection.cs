@@ -15,7 +15,7 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>Serves one client connection, from the handshake to the disconnect.</summary>
 /// <param name="socket">The socket, which this connection owns.</param>
-/// <param name="loop">The event loop that serves both the socket and the cluster's replies.</param>
+/// <param name="loop">The event loop that serves the socket.</param>
 /// <param name="identity">The server's TLS identity, or null for a connection without TLS.</param>
 /// <param name="endpoint">See <see cref="NbdPeer.Endpoint"/>.</param>
 /// <param name="ticket">The connection's place within the limits, which this connection owns.</param>

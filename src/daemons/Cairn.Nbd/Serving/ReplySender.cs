@@ -87,7 +87,8 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
     /// </summary>
     private void ScheduleSend()
     {
-        if (loop is not null && loop.TryDeferSends(this))
+        // The OSD's reply may have arrived on another loop than the one that serves this socket.
+        if (loop is not null && (EventLoop.RunningContinuation ?? loop).TryDeferSends(this))
         {
             return;
         }

@@ -10,7 +10,7 @@ namespace Cairn.Messaging.DataPlane;
 
 /// <summary>Opens data-plane connections to daemons.</summary>
 /// <remarks>
-/// Unless <see cref="SpreadsConnections"/> is set, all of its connections share one thread, on which their handlers are
+/// Unless <see cref="ChooseLoop"/> is set, all of its connections share one thread, on which their handlers are
 /// called.
 /// </remarks>
 public sealed class DataConnector(DataPlaneOptions options)
@@ -18,10 +18,10 @@ public sealed class DataConnector(DataPlaneOptions options)
     private readonly EventLoop _loop = EventLoop.GetNextClientLoop();
 
     /// <summary>
-    /// Whether the connections take turns among the process's client loops, so that receiving and decrypting are not
-    /// limited to one core. The handlers of different connections then run concurrently.
+    /// Returns the loop for a new connection. With several loops, receiving and decrypting are not limited to one core, and
+    /// the handlers of different connections run concurrently.
     /// </summary>
-    public bool SpreadsConnections { get; init; }
+    public Func<EventLoop>? ChooseLoop { get; init; }
 
     public TimeProvider Time => options.Time;
 
@@ -94,7 +94,7 @@ public sealed class DataConnector(DataPlaneOptions options)
     /// <summary>Connects over a Unix socket if the peer has one on this host, and otherwise over TCP.</summary>
     private async ValueTask<LoopChannel> ConnectSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        EventLoop loop = SpreadsConnections ? EventLoop.GetNextClientLoop() : _loop;
+        EventLoop loop = ChooseLoop?.Invoke() ?? _loop;
         if (options.LocalSockets && LocalSocket.IsLocalAddress(endPoint))
         {
             LoopChannel? local = await TryConnectUnixSocketAsync(endPoint, loop, cancellationToken)

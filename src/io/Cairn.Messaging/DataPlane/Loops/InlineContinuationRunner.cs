@@ -163,7 +163,11 @@ internal sealed class InlineContinuationRunner
                 _deferredSince = Timestamp;
             }
 
-            _deferred.Add(sends);
+            if (!_deferred.Contains(sends))
+            {
+                _deferred.Add(sends);
+            }
+
             return true;
         }
     }
