@@ -131,13 +131,17 @@ public sealed class SegmentCleanerTests
     {
         FaultStorage storage = await CreateFragmentedStore();
         using EngineContext engine = StoreLoader.Load(storage, Options);
-        ExhaustSegmentsOnFirstRead(storage, engine, AppendStream.Bulk);
         using var mover = new ExtentMover(engine, AppendStream.Clean);
         using var segmentCleaner = new SegmentCleaner(engine, mover);
+        int segmentBytes = engine.Segments.SegmentBytes;
+        while (engine.Segments.TryAllocate(AppendStream.Bulk, segmentBytes) is (Segment filled, _))
+        {
+            engine.Segments.AdjustLiveBytes(filled.Slot, segmentBytes);
+        }
 
         segmentCleaner.Run();
 
-        long freedBytes = engine.Segments.SegmentBytes - mover.BytesWritten;
+        long freedBytes = segmentBytes - mover.BytesWritten;
         Assert.Equal(new CleaningCost(mover.BytesWritten, freedBytes), engine.CleaningCost.Total);
     }
 

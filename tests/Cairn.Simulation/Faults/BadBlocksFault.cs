@@ -246,6 +246,26 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
         }
 
         ModelObject[]? shards = StripeChecker.ReadShards(simCluster, state);
-        return shards is not null && shards.DistinctBy(static shard => shard.Version).Count() == 1;
+        if (shards is null || HasDamagedStray(simCluster, state, shards))
+        {
+            return false;
+        }
+
+        return shards.DistinctBy(static shard => shard.Version).Count() == 1;
+    }
+
+    /// <summary>
+    /// Whether an OSD outside the acting set still has a damaged copy. Backfill keeps that copy if its shard returns, so its
+    /// bad blocks would add to those that the checker has counted.
+    /// </summary>
+    private static bool HasDamagedStray(SimCluster simCluster, ObjectId state, ModelObject[] actingShards)
+    {
+        IEnumerable<ModelObject> copies = simCluster
+            .Osds.SelectMany(static osd => osd.Disk.Store.Content.Values)
+            .Select(collection => collection.Objects.GetValueOrDefault(state))
+            .OfType<ModelObject>();
+        return copies.Any(copy =>
+            copy.BadRanges.Count > 0 && !actingShards.Contains(copy, ReferenceEqualityComparer.Instance)
+        );
     }
 }
