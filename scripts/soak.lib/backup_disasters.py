@@ -242,7 +242,7 @@ def change_and_back_up(cluster, client, rng):
 
 def recover(cluster, location, key, expected):
     """Recovers a cluster by the guide, with a kill in between, and compares it. Returns an S3 client."""
-    command = ["backup", "recover", location, "--key-file", "key", "--restore-access"]
+    command = ["backup", "recover", location, "--key-file", "key", "--trust-target"]
     planned = cluster.query(*command, "--dry-run")
     assert not cluster.query("pool", "ls"), "the dry run has created a pool"
 

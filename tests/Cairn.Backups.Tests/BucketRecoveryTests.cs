@@ -38,7 +38,7 @@ public sealed class BucketRecoveryTests
         await lost.CairnAsync("backup", "setup");
         await RunServiceAsync(lost, ["backup", "status"], static status => status.Split(" ok\n").Length == 3);
 
-        string[] recover = ["backup", "recover", target, "--key-file", keyFile, "--restore-access"];
+        string[] recover = ["backup", "recover", target, "--key-file", keyFile, "--trust-target"];
         await scratch.Bucket.RemoveAsync();
         await RunServiceAsync(lost, [.. recover, "--dry-run"], static plan =>
             plan.Contains("it had been removed", StringComparison.Ordinal)
@@ -215,10 +215,7 @@ public sealed class BucketRecoveryTests
         await BucketFixture.SetUpS3Async(cluster);
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
         BackupLocation location = new(target) { Key = await File.ReadAllBytesAsync(keyFile) };
-        using ClusterRecovery recovery = await admin.Backups.PlanRecoveryAsync(
-            location,
-            new() { RestoresAccess = true }
-        );
+        using ClusterRecovery recovery = await admin.Backups.PlanRecoveryAsync(location, new() { TrustsTarget = true });
 
         await cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
         IReadOnlyList<RecoveryStep> steps = await recovery.RunAsync(new TransferCounter(), default);

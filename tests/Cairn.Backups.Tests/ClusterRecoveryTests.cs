@@ -17,11 +17,15 @@ public sealed class ClusterRecoveryTests
         await File.WriteAllBytesAsync(image, RandomNumberGenerator.GetBytes(8192));
         await BackUpAsync(lost, target, image);
 
-        string planned = await fresh.CairnAsync("backup", "recover", target, "--dry-run");
+        string distrusting = await fresh.CairnAsync("backup", "recover", target, "--dry-run");
+        Assert.Matches(@"(?m)^target .* skipped", distrusting);
+        Assert.DoesNotMatch(@"(?m)^policy .* planned", distrusting);
+
+        string planned = await fresh.CairnAsync("backup", "recover", target, "--trust-target", "--dry-run");
         Assert.DoesNotContain("vms", await fresh.CairnAsync("pool", "ls"));
-        await fresh.CairnAsync("backup", "recover", target, "--only", "vms/log");
-        string recovered = await fresh.CairnAsync("backup", "recover", target);
-        string repeated = await fresh.CairnAsync("backup", "recover", target);
+        await fresh.CairnAsync("backup", "recover", target, "--trust-target", "--only", "vms/log");
+        string recovered = await fresh.CairnAsync("backup", "recover", target, "--trust-target");
+        string repeated = await fresh.CairnAsync("backup", "recover", target, "--trust-target");
 
         ErrorAssert.Mentions(planned, "vms/renamed", "it had been removed", "planned: 5, skipped: 1");
         Assert.Contains("restored: 2, exists: 3, skipped: 1", recovered);
@@ -33,12 +37,15 @@ public sealed class ClusterRecoveryTests
         await fresh.CairnAsync("volume", "export", "vms/renamed", $"{image}.restored");
         Assert.Equal(await File.ReadAllBytesAsync(image), await File.ReadAllBytesAsync($"{image}.restored"));
         Assert.Contains("incremental backup", await fresh.CairnAsync("backup", "create", "local", "vms/renamed"));
-        Assert.Contains("exists: 5", await fresh.CairnAsync("backup", "recover", target, "--dry-run"));
+        Assert.Contains(
+            "exists: 5",
+            await fresh.CairnAsync("backup", "recover", target, "--trust-target", "--dry-run")
+        );
 
         string log = (await lost.CairnAsync("backup", "ls", "local", "vms/log")).Split('\n')[1][..BackupChain.IdLength];
         Directory.Delete($"{target}/backups/{log}", recursive: true);
         await fresh.CairnAsync("volume", "rm", "vms/log", "--retention", "0s");
-        CliResult incomplete = await fresh.TryCairnAsync("backup", "recover", target, "--dry-run");
+        CliResult incomplete = await fresh.TryCairnAsync("backup", "recover", target, "--trust-target", "--dry-run");
         Assert.Equal(1, incomplete.ExitCode);
         ErrorAssert.Mentions(incomplete.Output, "vms/log", "shows none of its backups");
     }
@@ -58,8 +65,13 @@ public sealed class ClusterRecoveryTests
             await lost.CairnAsync("backup", "create", name, "vms/db");
         }
 
-        await fresh.CairnAsync("backup", "recover", $"{lost.DataDirectory}/older");
-        CliResult second = await fresh.TryCairnAsync("backup", "recover", $"{lost.DataDirectory}/newer");
+        await fresh.CairnAsync("backup", "recover", $"{lost.DataDirectory}/older", "--trust-target");
+        CliResult second = await fresh.TryCairnAsync(
+            "backup",
+            "recover",
+            $"{lost.DataDirectory}/newer",
+            "--trust-target"
+        );
 
         Assert.Equal(1, second.ExitCode);
         ErrorAssert.Mentions(second.Output, "vms/db was recovered from an older backup");
@@ -107,7 +119,7 @@ public sealed class ClusterRecoveryTests
         await using (StartService(cluster))
         {
             await Hang.UntilAsync(
-                () => cluster.CairnAsync("backup", "recover", target, "--dry-run"),
+                () => cluster.CairnAsync("backup", "recover", target, "--trust-target", "--dry-run"),
                 static plan => plan.Contains("it had been removed", StringComparison.Ordinal)
             );
         }

@@ -172,7 +172,7 @@ public sealed class RecoveryHistoryTests
             {
                 Cluster = _random.Next(2) == 0 ? null : _described[_random.Next(_described.Count)].Id,
                 At = _random.Next(3) == 0 ? Now.AddDays(-_random.Next(_day)) : null,
-                RestoresAccess = true,
+                TrustsTarget = true,
             };
 
             // A cluster that recovers into itself has lost its catalog, and with it its own record of the removed keys.
@@ -180,7 +180,7 @@ public sealed class RecoveryHistoryTests
             ModelCluster destination = isIntoNewCluster ? new() : _described[^1];
             var source = await RecoverySource.ReadAsync(_repository, "/", options, destination.Id, _ => { }, default);
             SortedSet<string> restored = PlanKeys(source, options, destination.LockoutId);
-            Assert.Empty(PlanKeys(source, options with { RestoresAccess = false }, destination.LockoutId));
+            Assert.Empty(PlanKeys(source, options with { TrustsTarget = false }, destination.LockoutId));
 
             ModelCluster origin = _described.Single(cluster => cluster.Id == source.Description!.Cluster);
             if (isIntoNewCluster)

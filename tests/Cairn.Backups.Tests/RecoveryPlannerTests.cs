@@ -445,8 +445,12 @@ public sealed class RecoveryPlannerTests : IDisposable
         };
 
         // No history may yield a credential unless the administrator has asked for that.
-        Assert.Equal(0, CountCredentials(Plan(options)));
-        return Plan(options with { RestoresAccess = true });
+        IReadOnlyList<RecoveryStep> distrusting = Plan(options);
+        Assert.Equal(0, CountCredentials(distrusting));
+        Assert.DoesNotContain(distrusting, static step =>
+            step is { Kind: RecoveryKind.Target, State: RecoveryState.Planned }
+        );
+        return Plan(options with { TrustsTarget = true });
 
         IReadOnlyList<RecoveryStep> Plan(RecoveryOptions chosen) =>
             new RecoveryPlanner(source, empty with { S3 = s3 }, chosen) { IsTargetEncrypted = true }.Plan();

@@ -27,8 +27,8 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Whether this cluster takes the place of the one that has created the backups.</summary>
     public bool ReplacesCluster { get; init; }
 
-    /// <inheritdoc cref="RecoveryOptions.RestoresAccess"/>
-    public bool RestoresAccess { get; init; }
+    /// <inheritdoc cref="RecoveryOptions.TrustsTarget"/>
+    public bool TrustsTarget { get; init; }
 
     /// <summary>The lockouts that the target knows of.</summary>
     public LockoutHistory Lockouts { get; init; } = LockoutHistory.Empty;
@@ -139,17 +139,15 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
             OsdMap map = await monitors.GetMapAsync(token);
             restore.Lockouts = Lockouts.WithDestination(map.Fsid, store.Catalog.LockoutId);
-            restore.TrustsSettings = RestoresAccess || backup.Cluster == map.Fsid;
+            restore.TrustsSettings = TrustsTarget;
             await restore.RunAsync(store, name, dataPool, count, token);
 
             if (restore.NeedsReview)
             {
                 string reason = restore.TrustsSettings
-                    ? "its settings may be a thief's from before a lockout"
-                    : "it comes from another cluster";
-                notes.Add(
-                    $"it is suspended, because {reason}; see 'cairn s3 review', and run 'cairn s3 approve {name}'"
-                );
+                    ? "because its settings may be a thief's from before a lockout"
+                    : "until you have checked its settings";
+                notes.Add($"it is suspended, {reason}; see 'cairn s3 review', and run 'cairn s3 approve {name}'");
             }
 
             return [.. notes.Select(PrintableText.Sanitize)];
@@ -215,8 +213,14 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             ServiceKeyOwner.S3,
             monitors
         ).GetMasterKeysAsync(token);
-        foreach (ArchiveHeader.Types.MasterKey key in header.MasterKeys.Where(key => !present.ContainsKey(key.Name)))
+        foreach (ArchiveHeader.Types.MasterKey key in header.MasterKeys)
         {
+            if (present.TryGetValue(key.Name, out byte[]? stored))
+            {
+                RequireSameKey(source, key, stored);
+                continue;
+            }
+
             // A key in an unencrypted target is forged, and its author could read whatever is encrypted with it.
             if (key.Value.IsEmpty || !source.IsEncrypted)
             {
@@ -235,6 +239,21 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             };
             await monitors.ApplyAsync(new() { SecretPut = secret }, token);
         }
+    }
+
+    /// <summary>The names of the keys are random, so two values under one name mean that one of them is forged.</summary>
+    private static void RequireSameKey(BackupRepository source, ArchiveHeader.Types.MasterKey key, byte[] stored)
+    {
+        if (!source.IsEncrypted || key.Value.IsEmpty || key.Value.Span.SequenceEqual(stored))
+        {
+            return;
+        }
+
+        throw new AdminException(
+            ErrorCode.AlreadyExists,
+            $"the cluster has another value for the SSE-S3 key '{PrintableText.Sanitize(key.Name)}', so this backup or one "
+                + "that was restored before has been tampered with; restore it in a new cluster"
+        );
     }
 
     private async Task RestoreOwnerAsync(

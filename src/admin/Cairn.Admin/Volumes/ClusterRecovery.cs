@@ -268,7 +268,7 @@ public sealed class ClusterRecovery : IDisposable
         {
             GrantsDataPool = true,
             ReplacesCluster = !_options.IsDrill,
-            RestoresAccess = _options.RestoresAccess,
+            TrustsTarget = _options.TrustsTarget,
             Lockouts = _lockouts,
         };
         IReadOnlyList<string> notes = await restorer.RestoreAsync(

@@ -34,8 +34,8 @@ internal static class BackupRecoveryCommands
             );
 
             Parameter<bool> access = Flag(
-                "--restore-access",
-                "Also restore the S3 access keys, roles and providers, and serve the buckets. Do not use it after a theft."
+                "--trust-target",
+                "Also restore S3 credentials, the target and the policies, and serve the buckets. Do not use it after a theft."
             );
 
             return Combine([at, only, removed, cluster, drill, access], cli => new RecoveryOptions
@@ -45,7 +45,7 @@ internal static class BackupRecoveryCommands
                 IncludesRemoved = removed.Get(cli),
                 Cluster = cluster.Get(cli),
                 IsDrill = drill.Get(cli),
-                RestoresAccess = access.Get(cli),
+                TrustsTarget = access.Get(cli),
             });
         }
     }
@@ -126,12 +126,19 @@ internal static class BackupRecoveryCommands
 
         if (isDryRun)
         {
-            return $"{summary}; nothing was changed";
+            string suspension = options.TrustsTarget ? "" : "; without --trust-target, buckets would be suspended";
+            return $"{summary}{suspension}; nothing was changed";
         }
 
         if (steps.Any(static step => step.State == RecoveryState.Failed))
         {
             return $"{summary}; remove the causes of the failures, and repeat the command";
+        }
+
+        if (!options.TrustsTarget && !options.IsDrill)
+        {
+            return $"{summary}; without --trust-target, buckets stay suspended until you approve them, "
+                + "and no backups run until you add a target and policies";
         }
 
         bool hasPolicies = !options.IsDrill && steps.Any(static step => step.Kind == RecoveryKind.Policy);

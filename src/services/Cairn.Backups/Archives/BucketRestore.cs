@@ -54,8 +54,8 @@ internal sealed class BucketRestore
     public LockoutHistory Lockouts { get; set; } = LockoutHistory.Empty;
 
     /// <summary>
-    /// Whether the bucket's policy and ACLs are trusted unless <see cref="Lockouts"/> has a later lockout. That is so if the
-    /// backup is the destination's own, or if an administrator has asked for it.
+    /// Whether the bucket's policy and ACLs are trusted unless <see cref="Lockouts"/> has a later lockout. Only an
+    /// administrator can decide that, because even the cluster that a backup names can be forged.
     /// </summary>
     public bool TrustsSettings { get; set; }
 

@@ -20,11 +20,11 @@ public sealed record RecoveryOptions
     public bool IncludesRemoved { get; init; }
 
     /// <summary>
-    /// Whether to restore the access keys, roles and identity providers of S3, and to open the buckets to clients. A target
-    /// cannot prove that none of that was revoked, because it may be outdated or forged, so only a person can decide this.
-    /// Whatever the target or the cluster shows to be revoked is omitted even then.
+    /// Whether to restore what grants access or affects what the cluster already has: the credentials of S3, the serving of
+    /// buckets, the target and its policies, and the settings of existing pools. A target can be outdated or forged, so
+    /// only a person can decide this. Whatever the target or the cluster shows to be revoked is omitted even then.
     /// </summary>
-    public bool RestoresAccess { get; init; }
+    public bool TrustsTarget { get; init; }
 
     /// <summary>
     /// Whether to restore only data, and never to write to the target, because the original cluster still uses it.

@@ -13,6 +13,7 @@ namespace Cairn.Backups.Recovery;
 internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents cluster, RecoveryOptions options)
 {
     private const string DefaultTargetName = "recovered";
+    private const string NeedsTrust = "it is restored only with --trust-target";
 
     private readonly ClusterDescription _description = source.Description?.Content ?? new ClusterDescription();
     private readonly ILookup<string, VolumeInfo> _volumesByPath = cluster.Volumes.ToLookup(static v => $"{v}");
@@ -38,7 +39,8 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             steps.AddRange(_description.Policies.Select(policy => PlanPolicy(policy, target, data)));
         }
 
-        return [.. steps.OrderBy(static step => step.Kind).ThenBy(static step => step.Name, StringComparer.Ordinal)];
+        IEnumerable<RecoveryStep> allowed = steps.Select(SkipIfItNeedsTrust);
+        return [.. allowed.OrderBy(static step => step.Kind).ThenBy(static step => step.Name, StringComparer.Ordinal)];
     }
 
     public static string GetDrillSnapshotName(BackupInfo backup) => $"drill-{backup.Id}";
@@ -71,6 +73,26 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             State = RecoveryState.Failed,
             Note = reason,
         };
+
+    /// <summary>Skips a step with which a forged description could obtain access, unless the target is trusted.</summary>
+    private RecoveryStep SkipIfItNeedsTrust(RecoveryStep step)
+    {
+        if (options.TrustsTarget || step.State != RecoveryState.Planned)
+        {
+            return step;
+        }
+
+        // A group or a policy can give rights to an existing user that still refers to its name.
+        bool hasUsableKeys = cluster.S3?.Users.Values.Any(static user => user.AccessKeys.Count > 0) == true;
+        return step.Kind switch
+        {
+            RecoveryKind.Target => Skip(step, $"{NeedsTrust}; add a new one with 'cairn backup target add'"),
+            RecoveryKind.Policy => Skip(step, $"{NeedsTrust}; add it with 'cairn backup policy add'"),
+            RecoveryKind.Provider or RecoveryKind.Role => Skip(step, NeedsTrust),
+            RecoveryKind.Group or RecoveryKind.S3Policy when hasUsableKeys => Skip(step, NeedsTrust),
+            _ => step,
+        };
+    }
 
     private bool IsSelected(string path) => options.Only.Count == 0 || options.Only.Any(only => Includes(only, path));
 
@@ -418,12 +440,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return "the target is not encrypted, so it could be forged";
         }
 
-        if (PredatesLockout())
-        {
-            return "it may predate a lockout, so a thief could have added it";
-        }
-
-        return options.RestoresAccess ? null : "it is restored only with --restore-access";
+        return PredatesLockout() ? "it may predate a lockout, so a thief could have added it" : null;
     }
 
     private RecoveryStep PlanUser(UserDescription described)
@@ -431,7 +448,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         string name = described.Settings.Name;
         bool wasRemoved = cluster.S3?.Removed.Contains((RecoveryKind.User, name)) == true;
         bool mayBeRevoked = wasRemoved || PredatesLockout();
-        bool mayHaveKeys = options.RestoresAccess && !mayBeRevoked;
+        bool mayHaveKeys = options.TrustsTarget && !mayBeRevoked;
         UserDescription user = IdentityPlanner.FilterAccessKeys(described, key =>
             mayHaveKeys && source.LaterStates.Confirm(described, key)
         );
@@ -469,10 +486,11 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         }
 
         string reason =
-            IsTargetEncrypted && !options.RestoresAccess && !mayBeRevoked
-                ? "are restored only with --restore-access"
+            IsTargetEncrypted && !options.TrustsTarget && !mayBeRevoked
+                ? "are restored only with --trust-target"
                 : "are unusable, may have been revoked, or were not stored because the target is not encrypted";
-        return $"{user.OmittedKeys.Count} access key(s) {reason}; for a new one, run 'cairn s3 key create {user.Settings.Name}'";
+        return $"{user.OmittedKeys.Count} access key(s) {reason}; for a new one, check 'cairn s3 review', "
+            + $"and run 'cairn s3 key create {user.Settings.Name}'";
     }
 
     /// <summary>Plans the pools of the description, and those that only the backups name.</summary>
@@ -524,7 +542,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         // A pool in which all volumes are recovered ones was created by an earlier run, or for the recovery.
         VolumeInfo[] volumes = [.. cluster.Volumes.Where(v => v.Pool == name && v.Operation != VolumeOperation.Import)];
         bool isOurs = volumes.All(v => source.Points.GetBackups(BackupChain.GetChainId(v.OriginalId)).Length > 0);
-        bool applies = source.IsOfOtherCluster && !options.IsDrill && isOurs;
+        bool applies = options.TrustsTarget && source.IsOfOtherCluster && !options.IsDrill && isOurs;
 
         bool hasQuota = pool.Settings.Any(static s =>
             s.Key.StartsWith("quota_", StringComparison.Ordinal) && s.Value != "0"
