@@ -69,6 +69,13 @@ public sealed class BucketRecoveryTests
             "read 100 B"
         );
 
+        // A tampered backup could have planted this value, with which the objects of a genuine one are unreadable.
+        await gateway.Secrets.PutAsync(MasterKeyName, new byte[MasterKey.Length]);
+        string id = restored.Bucket.Record.Restored.Backup;
+        CliResult conflicting = await fresh.TryCairnAsync("backup", "restore", "local", id, "--bucket", "second");
+        ErrorAssert.Mentions(conflicting.Error, "another value", MasterKeyName);
+        await gateway.Secrets.PutAsync(MasterKeyName, MasterKey);
+
         await AssertThatRemovalsAreNotUndoneAsync(fresh, restored.Store, recover);
         await AssertThatALockoutEndsAPlanAsync(target, keyFile);
     }
@@ -148,6 +155,7 @@ public sealed class BucketRecoveryTests
         CliResult asFile = await cluster.TryCairnAsync("backup", "restore", "local", id, "--file", $"{target}/image");
         await cluster.CairnAsync("backup", "restore", "local", id, "--bucket", "copy");
         Assert.Contains("restore it with --bucket", asFile.Error);
+        ErrorAssert.Mentions(await cluster.CairnAsync("s3", "review"), "copy");
         Assert.Equal(await photos.DescribeAsync(), await (await TestBucket.OpenAsync(client, "copy")).DescribeAsync());
 
         await using (ServiceClient gateway = Connect(cluster, ClientCaps.S3Gateway))

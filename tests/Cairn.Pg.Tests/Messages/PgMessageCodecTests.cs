@@ -18,6 +18,21 @@ public sealed class PgMessageCodecTests
     private static readonly Epoch Epoch = new(77);
 
     [Fact]
+    public void A_write_round_trips_with_its_merged_entries_up_to_their_limit()
+    {
+        LogEntry merged = Modify("a", 7, 7, V(6, 1)) with { Kind = LogEntryKind.Merged };
+        var sent = new RepOp(Modify("a", 7, 8, V(6, 1)), V(7, 6), new StoreTransaction(), false, V(6, 2), 1, 1)
+        {
+            Pg = Pg,
+            Epoch = Epoch,
+            Merged = [.. Enumerable.Repeat(merged, RepOp.MaxMerged)],
+        };
+
+        Assert.Equal(sent.Merged, ((RepOp)RoundTrip(sent)).Merged);
+        Assert.Throws<MalformedDataException>(() => RoundTrip(sent with { Merged = [.. sent.Merged, merged] }));
+    }
+
+    [Fact]
     public void A_replica_write_round_trips_with_its_data_as_a_slice()
     {
         var transaction = new StoreTransaction()
