@@ -93,7 +93,14 @@ public sealed class BucketRecoveryTests
         await production.CairnAsync("backup", "target", "add", "local", target);
         string first = GetId(await production.CairnAsync("backup", "create", "local", "s3://photos"));
 
+        await spare.CreatePoolAsync("spare-data");
+        await spare.CreatePoolAsync(BucketStore.Name);
+        await spare.CairnAsync("s3", "setup", "--data-pool", "spare-data");
+        string capabilities = await spare.CairnAsync("auth", "get", ClientCaps.S3Gateway);
+
         await spare.CairnAsync("backup", "recover", target, "--drill");
+        Assert.Equal(capabilities, await spare.CairnAsync("auth", "get", ClientCaps.S3Gateway));
+
         string repeated = await spare.CairnAsync("backup", "recover", target, "--drill");
         await photos.PutAsync("new", 100);
         await production.CairnAsync("backup", "create", "local", "s3://photos");

@@ -21,9 +21,6 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
 {
     private readonly S3Admin _s3 = new(monitors);
 
-    /// <summary>Whether the gateways get access to the original data pool of a bucket if they lack it.</summary>
-    public bool GrantsDataPool { get; init; }
-
     /// <summary>Whether this cluster takes the place of the one that has created the backups.</summary>
     public bool ReplacesCluster { get; init; }
 
@@ -147,7 +144,10 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
                 string reason = restore.TrustsSettings
                     ? "because its settings may be a thief's from before a lockout"
                     : "until you have checked its settings";
-                notes.Add($"it is suspended, {reason}; see 'cairn s3 review', and run 'cairn s3 approve {name}'");
+                notes.Add(
+                    $"it is suspended, {reason}; see 'cairn s3 review', and run 'cairn s3 approve {name}', "
+                        + "with --reset unless you trust its policy and the ACLs of its objects"
+                );
             }
 
             return [.. notes.Select(PrintableText.Sanitize)];
@@ -289,7 +289,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             return pool.Id;
         }
 
-        if (pool is not null && GrantsDataPool)
+        if (pool is not null && TrustsTarget)
         {
             await _s3.GrantDataPoolAsync(pool.Name, token);
             return pool.Id;

@@ -233,7 +233,7 @@ public sealed class ClusterRecovery : IDisposable
                 await CreateRestorer(steps).RestoreAsync(step.Backup!, step.Name, count, token);
                 return null;
             case RecoveryKind.S3:
-                await new BucketRestorer(_monitors).SetUpAsync(_description?.S3?.DataPool ?? "", token);
+                await SetUpS3Async(token);
                 return null;
             case RecoveryKind.User:
                 return await CreateIdentityRestorer().RestoreUserAsync(_repository, step.User!, token);
@@ -246,6 +246,13 @@ public sealed class ClusterRecovery : IDisposable
                 await new BackupAdmin(_monitors).AddPolicyAsync(step.Policy!, replace: false, token);
                 return null;
         }
+    }
+
+    /// <summary>Sets up S3. A forged description could name a data pool that a thief can read, so that needs trust.</summary>
+    private Task SetUpS3Async(CancellationToken token)
+    {
+        string? dataPool = _options.TrustsTarget ? _description?.S3?.DataPool : null;
+        return new BucketRestorer(_monitors).SetUpAsync(dataPool ?? "", token);
     }
 
     private async Task<string> RestoreBucketAsync(
@@ -266,7 +273,6 @@ public sealed class ClusterRecovery : IDisposable
 
         BucketRestorer restorer = new(_monitors)
         {
-            GrantsDataPool = true,
             ReplacesCluster = !_options.IsDrill,
             TrustsTarget = _options.TrustsTarget,
             Lockouts = _lockouts,

@@ -21,8 +21,9 @@ public sealed record RecoveryOptions
 
     /// <summary>
     /// Whether to restore what grants access or affects what the cluster already has: the credentials of S3, the serving of
-    /// buckets, the target and its policies, and the settings of existing pools. A target can be outdated or forged, so
-    /// only a person can decide this. Whatever the target or the cluster shows to be revoked is omitted even then.
+    /// buckets, their data pools, the target and its policies, and the settings of existing pools. A target can be outdated or
+    /// forged, so only a person can decide this. Whatever the target or the cluster shows to be revoked is omitted even
+    /// then.
     /// </summary>
     public bool TrustsTarget { get; init; }
 

@@ -77,7 +77,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     /// <summary>Skips a step with which a forged description could obtain access, unless the target is trusted.</summary>
     private RecoveryStep SkipIfItNeedsTrust(RecoveryStep step)
     {
-        if (options.TrustsTarget || step.State != RecoveryState.Planned)
+        if (options.TrustsTarget || step.State is RecoveryState.Exists or RecoveryState.Skipped)
         {
             return step;
         }
