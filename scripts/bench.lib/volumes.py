@@ -32,12 +32,18 @@ class VolumeWorkload:
 WORKLOADS = [
     VolumeWorkload("4 KiB read from disk, 16 in flight", Load("randread", 4 * KIB, 16, VOLUME_BYTES), 3),
     VolumeWorkload("4 KiB read from disk, 1 in flight", Load("randread", 4 * KIB, 1, VOLUME_BYTES), 1.5),
-    VolumeWorkload("1 MiB read from disk, both encrypting", Load("read", MIB, 4, VOLUME_BYTES), 1.2, is_ceph_secure=True),
+    VolumeWorkload(
+        "1 MiB read from disk, both encrypting", Load("read", MIB, 4, VOLUME_BYTES), 1.2, is_ceph_secure=True
+    ),
     VolumeWorkload("1 MiB write, both encrypting", Load("write", MIB, 4, VOLUME_BYTES), 1.3, is_ceph_secure=True),
     VolumeWorkload("4 KiB write, 16 in flight", Load("randwrite", 4 * KIB, 16, VOLUME_BYTES), 6),
     VolumeWorkload("4 KiB write, 1 in flight", Load("randwrite", 4 * KIB, 1, VOLUME_BYTES), 4.5),
-    VolumeWorkload("4+2: 4 KiB sequential write, 16 in flight", Load("write", 4 * KIB, 16, VOLUME_BYTES), 2, erasure=True),
-    VolumeWorkload("4+2: 64 KiB sequential write, 16 in flight", Load("write", 64 * KIB, 16, VOLUME_BYTES), 1.5, erasure=True),
+    VolumeWorkload(
+        "4+2: 4 KiB sequential write, 16 in flight", Load("write", 4 * KIB, 16, VOLUME_BYTES), 2, erasure=True
+    ),
+    VolumeWorkload(
+        "4+2: 64 KiB sequential write, 16 in flight", Load("write", 64 * KIB, 16, VOLUME_BYTES), 1.5, erasure=True
+    ),
 ]
 
 
@@ -58,7 +64,9 @@ def print_table(rates):
         ours = statistics.median(rates[workload.title][DefaultPath.name])
         theirs = statistics.median(rates[workload.title][Rbd.name])
         ratio = ours / theirs
-        print(f"{workload.title:<52} {ours:>9,.0f} {theirs:>9,.0f} {ratio:>6.2f}  {describe_goal(ratio, workload.goal)}")
+        print(
+            f"{workload.title:<52} {ours:>9,.0f} {theirs:>9,.0f} {ratio:>6.2f}  {describe_goal(ratio, workload.goal)}"
+        )
 
 
 def _compare_pool_type(bin_dir, erasure, options, rates):
