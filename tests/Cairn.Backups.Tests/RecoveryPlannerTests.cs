@@ -376,6 +376,29 @@ public sealed class RecoveryPlannerTests : IDisposable
         Assert.Equal(RecoveryState.Planned, steps.Single(static step => step.Kind == RecoveryKind.User).State);
     }
 
+    [Theory]
+    [InlineData("ReadOnly", RecoveryState.Skipped)]
+    [InlineData("amazons3readonlyaccess", RecoveryState.Skipped)]
+    [InlineData("auditors", RecoveryState.Planned)]
+    public async Task An_untrusted_policy_cannot_imitate_a_built_in_one(string name, RecoveryState expected)
+    {
+        await CreateAsync(ChainId, day: 1);
+        S3Description s3 = new() { Policies = { new ManagedPolicyRecord { Name = name } } };
+        await DescribeAsync(new ClusterDescription { S3 = s3 }, day: 2);
+        RecoveryOptions options = new();
+        var source = await RecoverySource.ReadAsync(_repository, "/target", options, Guid.NewGuid(), _ => { }, default);
+
+        IReadOnlyList<RecoveryStep> steps = new RecoveryPlanner(source, CreateEmptyCluster(), options).Plan();
+
+        Assert.Equal(expected, steps.Single(static step => step.Kind == RecoveryKind.S3Policy).State);
+    }
+
+    private static ClusterContents CreateEmptyCluster() =>
+        new(new HashSet<string>(), Volumes: [], Targets: [], new HashSet<string>())
+        {
+            Snapshots = Array.Empty<VolumeSnapshot>().ToLookup(static snapshot => snapshot.Volume.Id),
+        };
+
     private static ClusterDescription DescribeCredentials(ulong lockoutId)
     {
         UserDescription user = new()
@@ -438,11 +461,7 @@ public sealed class RecoveryPlannerTests : IDisposable
     )
     {
         var source = await RecoverySource.ReadAsync(_repository, "/target", options, destination, _ => { }, default);
-        ClusterContents empty = new(new HashSet<string>(), Volumes: [], Targets: [], new HashSet<string>())
-        {
-            Snapshots = Array.Empty<VolumeSnapshot>().ToLookup(static snapshot => snapshot.Volume.Id),
-            S3LockoutId = lockoutId,
-        };
+        ClusterContents empty = CreateEmptyCluster() with { S3LockoutId = lockoutId };
 
         // No history may yield a credential unless the administrator has asked for that.
         IReadOnlyList<RecoveryStep> distrusting = Plan(options);

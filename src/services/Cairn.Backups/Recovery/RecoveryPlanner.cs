@@ -1,6 +1,7 @@
 using Cairn.Backups.Archives;
 using Cairn.Buckets;
 using Cairn.Buckets.Export;
+using Cairn.Buckets.Policies;
 using Cairn.Buckets.Records;
 
 namespace Cairn.Backups.Recovery;
@@ -90,6 +91,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             RecoveryKind.Policy => Skip(step, $"{NeedsTrust}; add it with 'cairn backup policy add'"),
             RecoveryKind.Provider or RecoveryKind.Role => Skip(step, NeedsTrust),
             RecoveryKind.Group or RecoveryKind.S3Policy when hasUsableKeys => Skip(step, NeedsTrust),
+            RecoveryKind.S3Policy when BuiltInPolicies.IsImitatedBy(step.Name) => Skip(
+                step,
+                $"its name resembles that of a built-in policy, so {NeedsTrust}"
+            ),
             _ => step,
         };
     }
