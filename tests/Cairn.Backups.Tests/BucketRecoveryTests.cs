@@ -76,6 +76,13 @@ public sealed class BucketRecoveryTests
         ErrorAssert.Mentions(conflicting.Error, "another value", MasterKeyName);
         await gateway.Secrets.PutAsync(MasterKeyName, MasterKey);
 
+        // Whoever has written the target knows this key, so it must not become the key of new objects.
+        await gateway.Secrets.RemoveAsync(MasterKeyName);
+        await restored.Store.Catalog.ConfigureAsync(static settings => settings.MasterKey = MasterKeyName, default);
+        await fresh.CairnAsync("backup", "restore", "local", id, "--bucket", "third");
+        Assert.Equal(MasterKey, await gateway.Secrets.GetAsync(MasterKeyName));
+        Assert.Empty((await restored.Store.Catalog.ConfigureAsync(static _ => { }, default)).MasterKey);
+
         await AssertThatRemovalsAreNotUndoneAsync(fresh, restored.Store, recover);
         await AssertThatALockoutEndsAPlanAsync(target, keyFile);
     }

@@ -5,6 +5,7 @@ using Cairn.Backups.Records;
 using Cairn.Backups.Recovery;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Data;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Common;
@@ -131,7 +132,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             await restore.FindDestinationAsync(store, name, token);
 
             List<string> notes = [];
-            await RestoreMasterKeysAsync(source, header, notes, token);
+            await RestoreMasterKeysAsync(source, store, header, notes, token);
             await RestoreOwnerAsync(source, store, header, notes, token);
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
             OsdMap map = await monitors.GetMapAsync(token);
@@ -199,6 +200,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     /// <summary>Stores the keys that the gateways lack. It never replaces one.</summary>
     private async Task RestoreMasterKeysAsync(
         BackupRepository source,
+        BucketStore store,
         ArchiveHeader header,
         List<string> notes,
         CancellationToken token
@@ -213,6 +215,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             ServiceKeyOwner.S3,
             monitors
         ).GetMasterKeysAsync(token);
+
+        // All keys are checked before the first is stored, so that a forged backup changes nothing.
+        Dictionary<string, ByteString> missing = [];
         foreach (ArchiveHeader.Types.MasterKey key in header.MasterKeys)
         {
             if (present.TryGetValue(key.Name, out byte[]? stored))
@@ -231,14 +236,52 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
                 continue;
             }
 
-            Secret secret = new()
-            {
-                Owner = S3Admin.Client,
-                Name = key.Name,
-                Value = key.Value,
-            };
-            await monitors.ApplyAsync(new() { SecretPut = secret }, token);
+            RequireRestorable(key, present.Count + missing.Count);
+            missing.TryAdd(key.Name, key.Value);
         }
+
+        foreach ((string name, ByteString value) in missing)
+        {
+            await StoreMasterKeyAsync(store, name, value, token);
+        }
+    }
+
+    private async Task StoreMasterKeyAsync(BucketStore store, string name, ByteString value, CancellationToken token)
+    {
+        // The catalog can still name a key that the monitors have lost. Whoever has written the target knows this value,
+        // so the gateways are first made to create another key for new objects.
+        await store.Catalog.ConfigureAsync(RetireIfCurrent, token);
+
+        Secret secret = new()
+        {
+            Owner = S3Admin.Client,
+            Name = name,
+            Value = value,
+        };
+        await monitors.ApplyAsync(new() { SecretPut = secret }, token);
+
+        void RetireIfCurrent(SettingsRecord settings)
+        {
+            if (settings.MasterKey == name)
+            {
+                settings.MasterKey = "";
+            }
+        }
+    }
+
+    private static void RequireRestorable(ArchiveHeader.Types.MasterKey key, int storedCount)
+    {
+        string? refusal = MasterKeyRules.FindRestoreRefusal(key.Name, key.Value.Length, storedCount);
+        if (refusal is null)
+        {
+            return;
+        }
+
+        throw new AdminException(
+            ErrorCode.InvalidArgument,
+            $"cannot restore the SSE-S3 key '{PrintableText.Sanitize(key.Name)}', because {refusal}; this backup or one "
+                + "that was restored before has been tampered with"
+        );
     }
 
     /// <summary>The names of the keys are random, so two values under one name mean that one of them is forged.</summary>

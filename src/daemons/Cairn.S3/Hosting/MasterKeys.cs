@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Data;
 using Cairn.Control;
 
 namespace Cairn.S3.Hosting;
@@ -12,8 +13,6 @@ namespace Cairn.S3.Hosting;
 /// </remarks>
 internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog) : IDisposable
 {
-    private const int KeyBytes = 32;
-
     private readonly ConcurrentDictionary<string, byte[]> _keys = new();
 
     /// <summary>Allows one connection to the monitors at a time, and guards <see cref="_createdName"/>.</summary>
@@ -134,8 +133,8 @@ internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog)
         if (_createdName is null || !storedNames.Contains(_createdName))
         {
             // Each gateway uses a name of its own, so none can overwrite a key that is in use.
-            _createdName = $"sse-s3/{Guid.NewGuid():N}";
-            byte[] key = RandomNumberGenerator.GetBytes(KeyBytes);
+            _createdName = $"{MasterKeyRules.NamePrefix}{Guid.NewGuid():N}";
+            byte[] key = RandomNumberGenerator.GetBytes(MasterKeyRules.KeyBytes);
             await secrets.PutAsync(_createdName, key, token);
         }
 
