@@ -97,6 +97,7 @@ public sealed class BucketRecoveryTests
         await BucketFixture.SetUpS3Async(production);
         await production.CreatePoolAsync(BackupCatalog.PoolName);
         TestBucket photos = await TestBucket.CreateAsync(client, "photos", Versioning.Unversioned);
+        await production.CairnAsync("s3", "policy", "attach", "IAMFullAccess", "user/alice");
         await production.CairnAsync("backup", "target", "add", "local", target);
         string first = GetId(await production.CairnAsync("backup", "create", "local", "s3://photos"));
 
@@ -107,6 +108,9 @@ public sealed class BucketRecoveryTests
 
         await spare.CairnAsync("backup", "recover", target, "--drill");
         Assert.Equal(capabilities, await spare.CairnAsync("auth", "get", ClientCaps.S3Gateway));
+
+        // Whoever has written the target has chosen this user's rights.
+        ErrorAssert.Mentions(await spare.CairnAsync("s3", "user", "ls"), "suspended");
 
         string repeated = await spare.CairnAsync("backup", "recover", target, "--drill");
         await photos.PutAsync("new", 100);

@@ -377,20 +377,27 @@ public sealed class RecoveryPlannerTests : IDisposable
     }
 
     [Theory]
-    [InlineData("ReadOnly", RecoveryState.Skipped)]
-    [InlineData("amazons3readonlyaccess", RecoveryState.Skipped)]
-    [InlineData("auditors", RecoveryState.Planned)]
-    public async Task An_untrusted_policy_cannot_imitate_a_built_in_one(string name, RecoveryState expected)
+    [InlineData(false, RecoveryState.Skipped)]
+    [InlineData(true, RecoveryState.Planned)]
+    public async Task Groups_and_policies_are_restored_only_from_a_trusted_target(
+        bool isTrusted,
+        RecoveryState expected
+    )
     {
         await CreateAsync(ChainId, day: 1);
-        S3Description s3 = new() { Policies = { new ManagedPolicyRecord { Name = name } } };
+        S3Description s3 = new()
+        {
+            Policies = { new ManagedPolicyRecord { Name = "read-only" } },
+            Groups = { new GroupRecord { Name = "readers" } },
+        };
         await DescribeAsync(new ClusterDescription { S3 = s3 }, day: 2);
-        RecoveryOptions options = new();
+        RecoveryOptions options = new() { TrustsTarget = isTrusted };
         var source = await RecoverySource.ReadAsync(_repository, "/target", options, Guid.NewGuid(), _ => { }, default);
 
         IReadOnlyList<RecoveryStep> steps = new RecoveryPlanner(source, CreateEmptyCluster(), options).Plan();
 
         Assert.Equal(expected, steps.Single(static step => step.Kind == RecoveryKind.S3Policy).State);
+        Assert.Equal(expected, steps.Single(static step => step.Kind == RecoveryKind.Group).State);
     }
 
     private static ClusterContents CreateEmptyCluster() =>

@@ -81,17 +81,26 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             user = RemoveKeys(user);
         }
 
+        bool needsReview = !TrustsTarget && HasPoliciesOrGroups(user.Settings);
+        if (needsReview)
+        {
+            user = user.Clone();
+            user.Settings.IsSuspended = true;
+        }
+
         SecretSealer seal = await _s3.GetSealerAsync(token);
         UserRecord restored = await _s3.RunWithLatestMapAsync(
             store => store.WithConditions(Conditions).Users.ImportAsync(user, seal, token),
             token
         );
-        if (!restored.IsSuspended || user.Settings.IsSuspended)
+        bool wasSuspended = user.Settings.IsSuspended && !needsReview;
+        if (!restored.IsSuspended || wasSuspended)
         {
             return null;
         }
 
-        return $"the user {restored.Name} is suspended, because its rights differ from those in the backup; check "
+        string reason = needsReview ? "its policies could be forged" : "its rights differ from those in the backup";
+        return $"the user {restored.Name} is suspended, because {reason}; check "
             + $"'cairn s3 user show {restored.Name}', and run 'cairn s3 user resume {restored.Name}'";
     }
 
@@ -154,6 +163,9 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             return [.. notes.Select(PrintableText.Sanitize)];
         }
     }
+
+    private static bool HasPoliciesOrGroups(UserRecord? user) =>
+        user is { Groups.Count: > 0 } or { Policies.Inline.Count: > 0 } or { Policies.Attached.Count: > 0 };
 
     private static UserDescription RemoveKeys(UserDescription user) =>
         new() { Settings = user.Settings, Rights = user.Rights };
@@ -280,7 +292,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         throw new AdminException(
             ErrorCode.InvalidArgument,
             $"cannot restore the SSE-S3 key '{PrintableText.Sanitize(key.Name)}', because {refusal}; this backup or one "
-                + "that was restored before has been tampered with"
+                + "that was restored before has been tampered with; restore it in a new cluster"
         );
     }
 
@@ -338,7 +350,8 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             return pool.Id;
         }
 
-        notes.Add($"its data is in the pool for new buckets, because the gateways have no pool '{original}'");
+        string remedy = pool is null ? "" : "; to allow that before a restore, run 'cairn s3 setup --data-pool POOL'";
+        notes.Add($"its data is in the pool for new buckets, because the gateways cannot use '{original}'{remedy}");
         return 0;
     }
 }

@@ -431,7 +431,7 @@ internal sealed class CertificateIssuer(
     /// Records a renewal in the cluster's list, at most once a day for each certificate unless the CAs have changed.
     /// Anyone who has seen a certificate can request its renewal, and must not be able to flood the log that way.
     /// </summary>
-    /// <returns>False if a later attempt may still record it.</returns>
+    /// <returns>True if nothing is left to record, or false if the monitors did not answer in time.</returns>
     private async Task<bool> TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
@@ -449,8 +449,8 @@ internal sealed class CertificateIssuer(
         Command command = new() { AuthRenew = new AuthRenew { Certificate = renewed } };
         try
         {
-            // The list refuses only a certificate that it does not contain, and only if it is full. A CA rotation does
-            // not wait for such a certificate, so withholding the renewal would lock its holder out.
+            // A refusal is ignored. It means that the list is full and lacks this certificate, for which a CA rotation
+            // therefore does not wait. Withholding the renewal would lock its holder out.
             await SubmitAsync(command, RecordTimeout, cancellationToken);
             return true;
         }

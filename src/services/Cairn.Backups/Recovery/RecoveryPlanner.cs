@@ -1,7 +1,6 @@
 using Cairn.Backups.Archives;
 using Cairn.Buckets;
 using Cairn.Buckets.Export;
-using Cairn.Buckets.Policies;
 using Cairn.Buckets.Records;
 
 namespace Cairn.Backups.Recovery;
@@ -23,7 +22,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         BackupChain.GetChainId(volume.OriginalId)
     );
 
-    /// <summary>Whether the target is encrypted, so that nobody can have forged its description.</summary>
+    /// <summary>Whether the target is encrypted, so that only a holder of its key can have written to it.</summary>
     public bool IsTargetEncrypted { get; init; }
 
     /// <summary>Returns the steps in the order in which they are carried out.</summary>
@@ -83,18 +82,14 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return step;
         }
 
-        // A group or a policy can give rights to an existing user that still refers to its name.
-        bool hasUsableKeys = cluster.S3?.Users.Values.Any(static user => user.AccessKeys.Count > 0) == true;
         return step.Kind switch
         {
             RecoveryKind.Target => Skip(step, $"{NeedsTrust}; add a new one with 'cairn backup target add'"),
             RecoveryKind.Policy => Skip(step, $"{NeedsTrust}; add it with 'cairn backup policy add'"),
             RecoveryKind.Provider or RecoveryKind.Role => Skip(step, NeedsTrust),
-            RecoveryKind.Group or RecoveryKind.S3Policy when hasUsableKeys => Skip(step, NeedsTrust),
-            RecoveryKind.S3Policy when BuiltInPolicies.IsImitatedBy(step.Name) => Skip(
-                step,
-                $"its name resembles that of a built-in policy, so {NeedsTrust}"
-            ),
+
+            // A group or a policy could allow everything under a harmless name, or one to which a user still refers.
+            RecoveryKind.Group or RecoveryKind.S3Policy => Skip(step, NeedsTrust),
             _ => step,
         };
     }

@@ -1,7 +1,9 @@
+using System.Text.RegularExpressions;
+
 namespace Cairn.Buckets.Data;
 
 /// <summary>The form of the keys for SSE-S3, which are secrets of the gateways in the monitors.</summary>
-public static class MasterKeyRules
+public static partial class MasterKeyRules
 {
     public const string NamePrefix = "sse-s3/";
 
@@ -17,11 +19,14 @@ public static class MasterKeyRules
     /// <param name="storedCount">The number of secrets that the gateways have.</param>
     public static string? FindRestoreRefusal(string name, int valueBytes, int storedCount)
     {
-        if (!name.StartsWith(NamePrefix, StringComparison.Ordinal) || valueBytes != KeyBytes)
+        if (!NamePattern().IsMatch(name) || valueBytes != KeyBytes)
         {
             return "no gateway has created it";
         }
 
         return storedCount >= MaxKeysAfterRestore ? $"the gateways would have over {MaxKeysAfterRestore} keys" : null;
     }
+
+    [GeneratedRegex($@"^{NamePrefix}[a-z0-9]{{1,32}}\z")]
+    private static partial Regex NamePattern();
 }

@@ -23,9 +23,6 @@ public static class BuiltInPolicies
 
     public static ManagedPolicyRecord? Find(string name) => ByName.GetValueOrDefault(name);
 
-    /// <summary>Whether a name is that of a built-in policy if case is ignored, so that a person could confuse them.</summary>
-    public static bool IsImitatedBy(string name) => ByName.Keys.Contains(name, StringComparer.OrdinalIgnoreCase);
-
     private static ManagedPolicyRecord Create(string name, string resource, params string[] actions) =>
         new()
         {
