@@ -14,8 +14,6 @@ using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.State;
-using Cairn.Monitor.State.Applying;
-using Cairn.Monitor.State.Sessions;
 using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
@@ -324,10 +322,11 @@ internal sealed class CertificateIssuer(
             // key, so a caller that retries after a lost reply finds the result of its first attempt.
             ByteString tokenHash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
             ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
-            ChangeResult? earlier = state.Sessions.FindResult(CommandSessionTable.Monitors, new() { Id = commandId });
+            RedemptionLookup lookup = new(feed, commandId);
+            CommandResult? earlier = lookup.Find();
             if (earlier is not null)
             {
-                return earlier.ToWire();
+                return earlier;
             }
 
             // The token is checked before the command is submitted, because unauthenticated peers must not be able to
@@ -336,13 +335,21 @@ internal sealed class CertificateIssuer(
             RequirePossessionOfKey(state.Map!, request, claim);
 
             Command command = CreateRedeemCommand(commandId, tokenHash, claim, certificate);
-            return await SubmitAsync(command, settings.ClientTimeout, cancellationToken);
+            CommandResult reply = await SubmitAsync(command, settings.ClientTimeout, cancellationToken);
+
+            using TimeoutSource resultWait = new(MapTimeout, time, cancellationToken);
+            return await lookup.ConfirmAsync(reply, resultWait.Token)
+                ?? throw CreateRpcException(
+                    StatusCode.Unavailable,
+                    $"mon.{settings.Name} has no record of the token's use, although a monitor has reported it; "
+                        + "check the members in 'cairn mon stat'"
+                );
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             throw CreateRpcException(
                 StatusCode.Unavailable,
-                $"mon.{settings.Name} has not yet received the map that contains the token"
+                $"mon.{settings.Name} has not yet received the map that contains the token, or its use"
             );
         }
         catch (MonitorException e)
