@@ -46,6 +46,23 @@ public sealed class LineageTests
     }
 
     [Fact]
+    public void Many_other_keys_do_not_hide_that_a_thief_has_obtained_one_for_a_monitor()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        for (int i = 0; i < 30; i++)
+        {
+            AddAdministrator(alice, $"client.decoy{i}");
+        }
+
+        Obtain(alice, "mon.z");
+
+        ChangeResult result = Revoke("client.alice", stolenSince: 0);
+
+        Assert.Null(result.Code);
+        Assert.Contains("mon.z", result.Message);
+    }
+
+    [Fact]
     public void Removing_an_intermediate_client_hides_nothing()
     {
         SenderCertificate alice = AddAdministrator(_admin, "client.alice");

@@ -282,7 +282,7 @@ internal sealed class DerivedCredentials
             {
                 _certificates.Add(certificate);
             }
-            else if (certificate.Entity.StartsWith("mon.", StringComparison.Ordinal))
+            else if (IsMonitor(certificate.Entity))
             {
                 _formerMonitors.Add(certificate.Entity);
             }
@@ -386,9 +386,13 @@ internal sealed class DerivedCredentials
         return osd is not null && _draft.Map.IsUp(osd.Value) ? osd : null;
     }
 
+    private static bool IsMonitor(string entity) => entity.StartsWith("mon.", StringComparison.Ordinal);
+
     private static string Format(IReadOnlyCollection<string> entities)
     {
-        string named = string.Join(", ", entities.Take(MaxNamedEntities));
+        // A monitor's key needs further steps, so a thief must not be able to push it out of the list with other keys.
+        IEnumerable<string> monitorsFirst = entities.OrderByDescending(IsMonitor);
+        string named = string.Join(", ", monitorsFirst.Take(MaxNamedEntities));
         int omittedCount = entities.Count - MaxNamedEntities;
         return omittedCount > 0 ? $"{named} and {omittedCount} more (see 'cairn auth ls')" : named;
     }
