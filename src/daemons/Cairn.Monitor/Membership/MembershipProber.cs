@@ -233,12 +233,24 @@ internal sealed class MembershipProber(
 
         ProbeReply leaderReply = replies[leaderIndex]!;
         bool isFarBehind = leaderReply.Committed > (ulong)node.LastEntryIndex + (MaxLag / 2);
-        if (isFarBehind || node.LastEntryIndex == 0)
+        bool isEmpty = node.LastEntryIndex == 0;
+        if (!isFarBehind && !isEmpty)
         {
-            // A peer from mon_host is known only by its address, so the name is taken from the reply.
-            MonitorPeer leader = peers[leaderIndex] with { Name = leaderReply.Name };
-            await FetchStateAsync(leader, stop);
+            return;
         }
+
+        if (!members.MayFetchState(node.IsNew || isEmpty))
+        {
+            WarnOnce(
+                $"mon.{settings.Name} is reported as joining, but is too far behind to be admitted with its present data; "
+                    + $"if you have added it again, delete its data directory {settings.DataDirectory}, and set it up anew"
+            );
+            return;
+        }
+
+        // A peer from mon_host is known only by its address, so the name is taken from the reply.
+        MonitorPeer leader = peers[leaderIndex] with { Name = leaderReply.Name };
+        await FetchStateAsync(leader, stop);
     }
 
     /// <summary>Downloads the leader's applied state, and installs it as a snapshot.</summary>

@@ -82,6 +82,18 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
         }
     }
 
+    /// <summary>
+    /// Whether this monitor may replace its state with one that it downloads outside of Raft. Any member can claim to be
+    /// the leader, so only an action on this host allows it: creating the data directory, or changing the address.
+    /// </summary>
+    /// <param name="isNew">Whether this monitor has never been a member since its data directory was created.</param>
+    public bool MayFetchState(bool isNew)
+    {
+        MonitorEntry? stored = Local.FindMember(settings.Name);
+        bool hasMoved = stored is not null && stored != Self.ToEntry();
+        return isNew || hasMoved;
+    }
+
     /// <summary>Whether the entity is one of the cluster's monitors, or is joining.</summary>
     public bool IsKnownMonitor(EntityName entity)
     {
