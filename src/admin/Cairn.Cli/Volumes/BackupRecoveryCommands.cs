@@ -35,7 +35,7 @@ internal static class BackupRecoveryCommands
 
             Parameter<bool> access = Flag(
                 "--trust-target",
-                "Also restore S3 credentials and rights, the target and its policies, and serve the buckets. Do not use it after a theft."
+                "Also restore S3 credentials and rights, the target and the backup policies, and serve the buckets. Do not use it after a theft."
             );
 
             return Combine([at, only, removed, cluster, drill, access], cli => new RecoveryOptions
@@ -138,6 +138,7 @@ internal static class BackupRecoveryCommands
         if (!options.TrustsTarget && !options.IsDrill)
         {
             return $"{summary}; without --trust-target, buckets stay suspended until you approve them, "
+                + "S3 users get no keys, groups or stored policies, "
                 + "and no backups run until you add a target and policies";
         }
 
