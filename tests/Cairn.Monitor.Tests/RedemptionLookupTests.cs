@@ -5,7 +5,7 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>Plays a member that the thief of a monitor's key runs. Enrolling hosts covers the honest replies.</summary>
+/// <summary>Plays a member that the thief of a monitor's key runs.</summary>
 public sealed class RedemptionLookupTests
 {
     private readonly RedemptionLookup _lookup = new(new StateFeed(), ByteString.CopyFrom(new byte[16]));

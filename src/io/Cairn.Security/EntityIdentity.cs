@@ -221,10 +221,11 @@ public sealed class EntityIdentity : IDisposable
     {
         _map = map;
 
-        TrustedCaList? listed = map.Revocations.TrustedCas;
-        if (listed is not null && listed.Version > _trustedCas.Version)
+        TrustedCas known = _trustedCas;
+        TrustedCas adopted = known.AdoptIfSigned(map.Revocations.TrustedCas);
+        if (adopted.Version > known.Version)
         {
-            Update(renewed: null, TrustedCas.From(listed));
+            Update(renewed: null, adopted);
         }
     }
 

@@ -58,6 +58,44 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
         return isUnchanged ? this : new TrustedCas(newer.Version, merged);
     }
 
+    /// <summary>Whether each CA of another list has the key of one of these.</summary>
+    public bool Includes(TrustedCas other) =>
+        other.All.All(authority => All.Any(own => PemFile.HaveSameKey(own, authority)));
+
+    /// <summary>
+    /// Takes over a list from a monitor if it is newer, and one of these CAs has signed it. Only the issuing CA can add
+    /// another. The thief of a monitor's key can send any list, and a CA from it would outlast every lockout.
+    /// </summary>
+    /// <param name="listed">Null if the CA has never been rotated.</param>
+    /// <returns>This same instance if the list is not taken over.</returns>
+    public TrustedCas AdoptIfSigned(TrustedCaList? listed)
+    {
+        if (listed is null || listed.Version <= Version)
+        {
+            return this;
+        }
+
+        X509Certificate2? signer = All.FirstOrDefault(own => CaSignatures.IsSignedBy(own, listed, listed.Signature));
+        if (signer is null)
+        {
+            return this;
+        }
+
+        TrustedCas offered = From(listed);
+        bool isSignedByIssuer = ReferenceEquals(signer, Current);
+        return isSignedByIssuer || Includes(offered) ? Merge(offered) : this;
+    }
+
+    /// <summary>Takes over those certificates from a monitor with which one of these CAs has renewed itself.</summary>
+    public TrustedCas AdoptRenewals(IEnumerable<X509Certificate2> offered)
+    {
+        X509Certificate2[] renewals =
+        [
+            .. offered.Where(candidate => All.Any(own => CaSignatures.IsRenewalOf(own, candidate))),
+        ];
+        return Merge(new TrustedCas(Version, renewals));
+    }
+
     /// <summary>Checks whether one of these CAs issued the certificate.</summary>
     /// <param name="ignoreValidityPeriod">Whether to ignore the certificate's validity period.</param>
     /// <param name="error">The reason why validation failed.</param>

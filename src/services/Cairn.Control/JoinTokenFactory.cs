@@ -3,6 +3,7 @@ using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 
 namespace Cairn.Control;
@@ -60,13 +61,15 @@ internal static class JoinTokenFactory
 
         // The token also carries what a new host needs to find the monitors and to trust them.
         IEnumerable<string> monitorAddresses = GetMonitorAddresses(map, config);
+        TrustedCas trustedCas = monitors.Identity.TrustedCas;
         return new Token
         {
             Claim = claim,
             Epoch = result.Epoch,
             Fsid = ByteString.CopyFrom(config.Fsid.ToByteArray(bigEndian: true)),
             Monitors = { monitorAddresses },
-            TrustedCas = { monitors.Identity.TrustedCas.Encode() },
+            TrustedCas = { trustedCas.Encode() },
+            TrustedCasVersion = trustedCas.Version,
             MsMode = monitors.GetConnectionMode(map),
         };
     }

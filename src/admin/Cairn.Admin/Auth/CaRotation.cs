@@ -57,6 +57,8 @@ internal static class CaRotation
         // The cluster map keeps the trusted CAs together with the certificate revocations.
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         TrustedCaList existing = map.Revocations.TrustedCas ?? new TrustedCaList();
+        RequireOnlyTrustedCas(monitors, existing);
+
         Step step = abort
             ? await PrepareAbortAsync(monitors, map, existing, skipDaemonCheck: confirm, cancellationToken)
             : await PrepareNextStepAsync(monitors, map, existing, skipDaemonCheck: confirm, cancellationToken);
@@ -68,6 +70,28 @@ internal static class CaRotation
         monitors.Identity.Update(renewed: null, TrustedCas.From(wanted));
         monitors.Notify(step.Notice);
         return outcome;
+    }
+
+    /// <summary>A step signs CAs from the existing list, so it must not do that for a list that a thief has forged.</summary>
+    private static void RequireOnlyTrustedCas(MonitorConnection monitors, TrustedCaList existing)
+    {
+        // The list is empty if the CA has never been rotated.
+        if (existing.CalculateSize() == 0)
+        {
+            return;
+        }
+
+        TrustedCas verified = monitors.Identity.TrustedCas.AdoptIfSigned(existing);
+        if (verified.Includes(TrustedCas.From(existing)))
+        {
+            return;
+        }
+
+        throw new AdminException(
+            ErrorCode.CertificateUntrusted,
+            "the monitors list a CA that this host does not trust, and that none of its CAs has signed; "
+                + "if ca.crt is up to date, the monitors' state has been forged, and must be restored from a backup"
+        );
     }
 
     /// <summary>Builds the command that replaces the existing list of trusted CAs with the wanted one.</summary>
@@ -93,7 +117,7 @@ internal static class CaRotation
         bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
         command.Signature = startsRotation
             ? Sign(monitors, monitors.Identity.TrustedCas.Current, wanted)
-            : SignWithEitherCa(monitors, TrustedCas.From(existing), wanted);
+            : SignWithEitherCa(monitors, existing, wanted);
 
         if (!wanted.Previous.IsEmpty)
         {
@@ -104,16 +128,21 @@ internal static class CaRotation
         return command;
     }
 
+    /// <summary>Prefers the old CA, whose signature can also be verified by a host that has missed the earlier steps.</summary>
     /// <exception cref="IdentityException">This host has the key of neither CA.</exception>
-    private static ByteString SignWithEitherCa(MonitorConnection monitors, TrustedCas trusted, TrustedCaList list)
+    private static ByteString SignWithEitherCa(MonitorConnection monitors, TrustedCaList existing, TrustedCaList list)
     {
+        TrustedCas trusted = TrustedCas.From(existing);
+        bool hasSwitched = !existing.Previous.IsEmpty;
+        X509Certificate2 oldCa = hasSwitched ? trusted.All[^1] : trusted.Current;
+        X509Certificate2 newCa = hasSwitched ? trusted.Current : trusted.All[^1];
         try
         {
-            return Sign(monitors, trusted.Current, list);
+            return Sign(monitors, oldCa, list);
         }
         catch (IdentityException)
         {
-            return Sign(monitors, trusted.All[^1], list);
+            return Sign(monitors, newCa, list);
         }
     }
 

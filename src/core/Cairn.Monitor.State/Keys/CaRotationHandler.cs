@@ -59,7 +59,9 @@ internal static class CaRotationHandler
             return refusal;
         }
 
-        RevocationList revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() };
+        // Each host verifies the signature itself, because it may get the list from a monitor that a thief runs.
+        TrustedCaList signed = new(requested) { Signature = command.Signature };
+        RevocationList revocations = draft.Map.Revocations with { TrustedCas = signed };
         draft.Map = draft.Map with { Revocations = revocations };
         return ChangeResult.Ok(message + DescribeClientsToRenew(draft, command));
     }

@@ -225,7 +225,7 @@ internal sealed class CertificateIssuer(
     )
     {
         bool addsCa = after.Encode().Except(before.Encode()).Any();
-        if (addsCa && !ClusterCa.IsSignedBy(before.Current, command.TrustedCas, command.Signature))
+        if (addsCa && !CaSignatures.IsSignedBy(before.Current, command.TrustedCas, command.Signature))
         {
             return (
                 ErrorCode.CertificateUntrusted,
@@ -235,7 +235,7 @@ internal sealed class CertificateIssuer(
         }
 
         // Any trusted key is sufficient, so that a rotation can be aborted if the new key has been lost.
-        if (!before.All.Any(ca => ClusterCa.IsSignedBy(ca, command.TrustedCas, command.Signature)))
+        if (!before.All.Any(ca => CaSignatures.IsSignedBy(ca, command.TrustedCas, command.Signature)))
         {
             return (
                 ErrorCode.CertificateUntrusted,
@@ -540,7 +540,7 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>Encodes a certificate in a reply, and disposes of the certificate.</summary>
-    private static CertificateReply CreateReply(X509Certificate2 certificate, TrustedCas trustedCas)
+    private CertificateReply CreateReply(X509Certificate2 certificate, TrustedCas trustedCas)
     {
         using (certificate)
         {
@@ -549,6 +549,7 @@ internal sealed class CertificateIssuer(
                 Certificate = ByteString.CopyFrom(certificate.RawData),
                 TrustedCasVersion = trustedCas.Version,
                 TrustedCas = { trustedCas.Encode() },
+                SignedCas = feed.State.Map?.Revocations.TrustedCas,
             };
         }
     }

@@ -25,7 +25,7 @@ internal sealed class RedemptionLookup(StateFeed feed, ByteString commandId)
     /// <returns>Null if the command is missing from the epoch that the reply names.</returns>
     public async Task<CommandResult?> ConfirmAsync(CommandResult reply, CancellationToken cancellationToken)
     {
-        // A refusal does not reach the log, and nothing is signed for it.
+        // Nothing is signed for a refusal, and the log may not contain it.
         if (reply.Status != CommandStatus.Ok)
         {
             return reply;

@@ -200,15 +200,8 @@ public sealed class ClusterCa : IDisposable
     public ByteString Sign(TrustedCaList list)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()!;
-        byte[] signature = key.SignData(list.ToByteArray(), HashAlgorithmName.SHA256);
+        byte[] signature = key.SignData(CaSignatures.GetSignedBytes(list), HashAlgorithmName.SHA256);
         return ByteString.CopyFrom(signature);
-    }
-
-    /// <summary>Verifies the result of <see cref="Sign(TrustedCaList)"/>.</summary>
-    public static bool IsSignedBy(X509Certificate2 authority, TrustedCaList list, ByteString signature)
-    {
-        using ECDsa? key = authority.GetECDsaPublicKey();
-        return key is not null && key.VerifyData(list.ToByteArray(), signature.ToByteArray(), HashAlgorithmName.SHA256);
     }
 
     public void Dispose() => Certificate.Dispose();

@@ -32,6 +32,7 @@ public static class CertificateClient
         RenewRequest request = new() { Certificate = ByteString.CopyFrom(identity.Certificate.RawData) };
         Task<(X509Certificate2, TrustedCas)> renewal = RequestCertificateAsync(
             monitors,
+            identity.TrustedCas,
             connect: monitor => GrpcChannelFactory.CreateAnonymous(monitor, identity.TrustedCas, identity),
             RenewalTimeout,
             identity.Time,
@@ -93,10 +94,11 @@ public static class CertificateClient
             PublicKey = ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()),
             Signature = signature,
         };
+        TrustedCas known = TrustedCas.From(token.TrustedCasVersion, token.TrustedCas);
         return RequestCertificateAsync(
             token.Monitors.Select(HostPort.Parse),
-            connect: monitor =>
-                GrpcChannelFactory.CreateAnonymous(monitor, TrustedCas.From(version: 0, token.TrustedCas)),
+            known,
+            connect: monitor => GrpcChannelFactory.CreateAnonymous(monitor, known),
             RedeemTimeout,
             time,
             call: (client, options) => client.RedeemAsync(request, options),
@@ -105,9 +107,23 @@ public static class CertificateClient
         );
     }
 
+    /// <summary>Returns the CAs to trust after a reply. It takes nothing from the reply that a known CA has not signed.</summary>
+    internal static TrustedCas ReadTrustedCas(CertificateReply reply, TrustedCas known)
+    {
+        TrustedCas offered = TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas);
+        TrustedCas verified = known.AdoptIfSigned(reply.SignedCas).AdoptRenewals(offered.All);
+
+        // A lower version tells the caller that the monitor has missed a step of the CA rotation.
+        return verified with
+        {
+            Version = Math.Min(verified.Version, offered.Version),
+        };
+    }
+
     /// <summary>Calls the monitors in random order, until one issues a certificate or rejects the request.</summary>
     private static async Task<(X509Certificate2, TrustedCas)> RequestCertificateAsync(
         IEnumerable<HostPort> monitors,
+        TrustedCas known,
         Func<HostPort, GrpcChannel> connect,
         TimeSpan timeout,
         TimeProvider time,
@@ -132,8 +148,7 @@ public static class CertificateClient
                 report?.Invoke(reply.Message);
 
                 X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(reply.Certificate.Span);
-                TrustedCas trustedCas = TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas);
-                return (certificate, trustedCas);
+                return (certificate, ReadTrustedCas(reply, known));
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.PermissionDenied or StatusCode.InvalidArgument)
             {
