@@ -76,7 +76,7 @@ public sealed class BucketRecoveryTests
         ErrorAssert.Mentions(conflicting.Error, "another value", MasterKeyName);
         await gateway.Secrets.PutAsync(MasterKeyName, MasterKey);
 
-        // Whoever has written the target knows this key, so it must not become the key of new objects.
+        // The author of the target knows this key, so it must not become the key of new objects.
         await gateway.Secrets.RemoveAsync(MasterKeyName);
         await restored.Store.Catalog.ConfigureAsync(static settings => settings.MasterKey = MasterKeyName, default);
         await fresh.CairnAsync("backup", "restore", "local", id, "--bucket", "third");
@@ -109,7 +109,7 @@ public sealed class BucketRecoveryTests
         await spare.CairnAsync("backup", "recover", target, "--drill");
         Assert.Equal(capabilities, await spare.CairnAsync("auth", "get", ClientCaps.S3Gateway));
 
-        // Whoever has written the target has chosen this user's rights.
+        // The author of the target has chosen this user's rights.
         ErrorAssert.Mentions(await spare.CairnAsync("s3", "user", "ls"), "suspended");
 
         string repeated = await spare.CairnAsync("backup", "recover", target, "--drill");

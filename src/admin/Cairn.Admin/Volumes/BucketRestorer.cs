@@ -260,7 +260,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
 
     private async Task StoreMasterKeyAsync(BucketStore store, string name, ByteString value, CancellationToken token)
     {
-        // The catalog can still name a key that the monitors have lost. Whoever has written the target knows this value,
+        // The catalog can still name a key that the monitors have lost. The author of the target knows this value,
         // so the gateways are first made to create another key for new objects.
         await store.Catalog.ConfigureAsync(RetireIfCurrent, token);
 

@@ -35,7 +35,7 @@ internal static class BackupRecoveryCommands
 
             Parameter<bool> access = Flag(
                 "--trust-target",
-                "Also restore S3 credentials and rights, the target and the backup policies, and serve the buckets. Do not use it after a theft."
+                "Also restore S3 access, the target and the backup policies, and serve the buckets. Do not use it after a theft."
             );
 
             return Combine([at, only, removed, cluster, drill, access], cli => new RecoveryOptions

@@ -243,7 +243,7 @@ internal sealed class MembershipProber(
         {
             WarnOnce(
                 $"mon.{settings.Name} is reported as joining, but is too far behind to be admitted with its present data; "
-                    + $"if you have added it again, delete its data directory {settings.DataDirectory}, and set it up anew"
+                    + $"if you have added it again, delete its data directory {settings.DataDirectory}, and set it up again"
             );
             return;
         }

@@ -113,7 +113,7 @@ public static class CertificateClient
         TrustedCas offered = TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas);
         TrustedCas verified = known.AdoptIfSigned(reply.SignedCas).AdoptRenewals(offered.All);
 
-        // A lower version tells the caller that the monitor has missed a step of the CA rotation.
+        // A lower version shows the caller that the monitor has missed a step of the CA rotation.
         return verified with
         {
             Version = Math.Min(verified.Version, offered.Version),
