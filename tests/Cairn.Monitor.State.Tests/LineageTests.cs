@@ -4,6 +4,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Tests.Operations;
 using Cairn.Monitor.State.Wire;
@@ -60,6 +61,33 @@ public sealed class LineageTests
 
         Assert.Null(result.Code);
         Assert.Contains("mon.z", result.Message);
+    }
+
+    [Fact]
+    public void Later_revoked_keys_do_not_displace_the_key_that_a_thief_has_obtained_for_a_monitor()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        Obtain(alice, "mon.z");
+        for (int i = 0; i < 30; i++)
+        {
+            Assert.Null(Revoke("mon.z", stolenSince: Tick()).Code);
+            Obtain(_admin, "mon.z");
+        }
+
+        ChangeResult result = Revoke("client.alice", stolenSince: 0);
+
+        Assert.Null(result.Code);
+        Assert.Contains("mon.z", result.Message);
+    }
+
+    [Fact]
+    public void A_revocation_does_not_lower_a_generation_that_a_thief_has_forged()
+    {
+        OsdMap map = _world.Map;
+        var generations = map.Revocations.Generations.SetItem("client.alice", uint.MaxValue);
+        OsdMap forged = map with { Revocations = map.Revocations with { Generations = generations } };
+
+        Assert.Equal(uint.MaxValue, KeyRevocationHandler.GetGenerationAfterRevocation(forged, "client.alice"));
     }
 
     [Fact]

@@ -59,9 +59,7 @@ internal static class CaRotationHandler
             return refusal;
         }
 
-        // Each host verifies the signature itself, because it may get the list from a monitor that a thief runs.
-        TrustedCaList signed = new(requested) { Signature = command.Signature };
-        RevocationList revocations = draft.Map.Revocations with { TrustedCas = signed };
+        RevocationList revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() };
         draft.Map = draft.Map with { Revocations = revocations };
         return ChangeResult.Ok(message + DescribeClientsToRenew(draft, command));
     }

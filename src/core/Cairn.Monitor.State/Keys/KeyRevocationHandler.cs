@@ -250,9 +250,8 @@ internal static partial class KeyRevocationHandler
     /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
     public static uint RevokeCertificates(Draft draft, string entity)
     {
-        // Certificates may already have been issued with the "next" generation, so only the one after it stays valid.
         // The entity's individually revoked keys are then redundant, and its spared (exempted) key loses its exemption.
-        uint oldestValid = draft.Map.GetNextCertGeneration(entity) + 1;
+        uint oldestValid = GetGenerationAfterRevocation(draft.Map, entity);
         RevocationList revocations = draft.Map.Revocations;
         revocations = revocations with
         {
@@ -265,6 +264,16 @@ internal static partial class KeyRevocationHandler
 
         MarkDownIfOsd(draft, entity);
         return oldestValid;
+    }
+
+    /// <summary>Returns the oldest generation that stays valid if all certificates of an entity are revoked now.</summary>
+    public static uint GetGenerationAfterRevocation(OsdMap map, string entity)
+    {
+        // Certificates may already have been issued with the "next" generation, so only the one after it stays valid.
+        uint next = map.GetNextCertGeneration(entity);
+
+        // Only a forged state has the highest generation. An overflow would make all earlier certificates valid again.
+        return next == uint.MaxValue ? next : next + 1;
     }
 
     private static void MarkDownIfOsd(Draft draft, string entity)
