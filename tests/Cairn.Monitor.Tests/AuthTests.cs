@@ -66,7 +66,8 @@ public sealed class AuthTests
             Current = ByteString.CopyFrom(current.Certificate.RawData),
             Next = ByteString.CopyFrom(next.Certificate.RawData),
         };
-        AuthSetTrustedCas step = new() { TrustedCas = list, Signature = current.Sign(list) };
+        list.Signature = current.Sign(list);
+        AuthSetTrustedCas step = new() { TrustedCas = list };
         CommandResult result = await quorum.SubmitAsync(new Command { AuthSetTrustedCas = step });
         Assert.Equal(CommandStatus.Ok, result.Status);
     }
@@ -295,10 +296,8 @@ public sealed class AuthTests
                 Current = ByteString.CopyFrom(first.Certificate.RawData),
                 Next = ByteString.CopyFrom(next.Certificate.RawData),
             };
-            Command command = new()
-            {
-                AuthSetTrustedCas = new() { TrustedCas = list, Signature = signer.Sign(list) },
-            };
+            list.Signature = signer.Sign(list);
+            Command command = new() { AuthSetTrustedCas = new() { TrustedCas = list } };
             return (await quorum.GetClient("a").SubmitCommandAsync(TestQuorum.WithId(command))).Status
                 == CommandStatus.Ok;
         }
@@ -317,7 +316,7 @@ public sealed class AuthTests
         CommandResult unsigned = await quorum.SubmitAsync(new Command { AuthSetTrustedCas = abort });
         Assert.Equal(ErrorCode.CertificateUntrusted, unsigned.Code);
 
-        abort.Signature = current.Sign(aborted);
+        aborted.Signature = current.Sign(aborted);
         CommandResult signed = await quorum.SubmitAsync(new Command { AuthSetTrustedCas = abort });
         Assert.Equal(CommandStatus.Ok, signed.Status);
     }

@@ -17,10 +17,10 @@ public static class CaSignatures
     }
 
     /// <summary>Whether a CA has signed a list.</summary>
-    public static bool IsSignedBy(X509Certificate2 authority, TrustedCaList list, ByteString signature)
+    public static bool IsSignedBy(X509Certificate2 authority, TrustedCaList list)
     {
         using ECDsa? key = authority.GetECDsaPublicKey();
-        return key is not null && key.VerifyData(GetSignedBytes(list), signature.Span, HashAlgorithmName.SHA256);
+        return key is not null && key.VerifyData(GetSignedBytes(list), list.Signature.Span, HashAlgorithmName.SHA256);
     }
 
     /// <summary>Whether a certificate has a CA's key and is signed with it, so that it can replace that CA's certificate.</summary>

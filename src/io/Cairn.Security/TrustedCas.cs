@@ -63,8 +63,8 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
         other.All.All(authority => All.Any(own => PemFile.HaveSameKey(own, authority)));
 
     /// <summary>
-    /// Takes over a list from a monitor if it is newer, and one of these CAs has signed it. Only the issuing CA can add
-    /// another. The thief of a monitor's key can send any list, and a CA from it would outlast every lockout.
+    /// Takes over a list from a monitor if it is newer, and one of these CAs has signed it. The thief of a monitor's key
+    /// can send any list, and a CA from it would outlast every lockout.
     /// </summary>
     /// <param name="listed">Null if the CA has never been rotated.</param>
     /// <returns>This same instance if the list is not taken over.</returns>
@@ -75,15 +75,8 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
             return this;
         }
 
-        X509Certificate2? signer = All.FirstOrDefault(own => CaSignatures.IsSignedBy(own, listed, listed.Signature));
-        if (signer is null)
-        {
-            return this;
-        }
-
-        TrustedCas offered = From(listed);
-        bool isSignedByIssuer = ReferenceEquals(signer, Current);
-        return isSignedByIssuer || Includes(offered) ? Merge(offered) : this;
+        bool isSigned = All.Any(own => CaSignatures.IsSignedBy(own, listed));
+        return isSigned ? Merge(From(listed)) : this;
     }
 
     /// <summary>Takes over those certificates from a monitor with which one of these CAs has renewed itself.</summary>

@@ -53,13 +53,14 @@ public sealed class ForgedCaTests : IDisposable
     }
 
     [Fact]
-    public void The_old_CA_cannot_add_another_once_the_new_one_issues_certificates()
+    public void A_host_that_has_missed_steps_follows_the_signature_of_any_CA_that_it_trusts()
     {
-        ApplyInMap(CreateList(version: 2, _next, _original, signer: _original));
+        using ClusterCa third = ClusterCa.CreateSuccessor(_cluster.Directory, Guid.NewGuid(), 4, TimeProvider.System);
+        ApplyInMap(CreateList(version: 1, _original, _next, signer: _original));
 
-        ApplyInMap(CreateList(version: 3, _next, _thief, signer: _original));
+        ApplyInMap(CreateList(version: 4, _next, third, signer: _next));
 
-        AssertTrusts(_host.TrustedCas, version: 2, _next, _original);
+        AssertTrusts(_host.TrustedCas, version: 4, _next, third);
     }
 
     [Fact]

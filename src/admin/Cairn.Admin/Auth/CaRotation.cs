@@ -90,7 +90,7 @@ internal static class CaRotation
         throw new AdminException(
             ErrorCode.CertificateUntrusted,
             "the monitors list a CA that this host does not trust, and that none of its CAs has signed; "
-                + "if ca.crt is up to date, the monitors' state has been forged, and must be restored from a backup"
+                + "if ca.crt is up to date, the monitors' state has been forged; see the threat model"
         );
     }
 
@@ -115,7 +115,7 @@ internal static class CaRotation
         // Only a rotation in progress has a next or previous CA. Its first step introduces a CA that is not trusted
         // yet, so the current CA must sign the new list. The key of either CA can sign a later step.
         bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
-        command.Signature = startsRotation
+        wanted.Signature = startsRotation
             ? Sign(monitors, monitors.Identity.TrustedCas.Current, wanted)
             : SignWithEitherCa(monitors, existing, wanted);
 

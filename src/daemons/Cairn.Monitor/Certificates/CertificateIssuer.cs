@@ -225,7 +225,7 @@ internal sealed class CertificateIssuer(
     )
     {
         bool addsCa = after.Encode().Except(before.Encode()).Any();
-        if (addsCa && !CaSignatures.IsSignedBy(before.Current, command.TrustedCas, command.Signature))
+        if (addsCa && !CaSignatures.IsSignedBy(before.Current, command.TrustedCas))
         {
             return (
                 ErrorCode.CertificateUntrusted,
@@ -235,7 +235,7 @@ internal sealed class CertificateIssuer(
         }
 
         // Any trusted key is sufficient, so that a rotation can be aborted if the new key has been lost.
-        if (!before.All.Any(ca => CaSignatures.IsSignedBy(ca, command.TrustedCas, command.Signature)))
+        if (!before.All.Any(ca => CaSignatures.IsSignedBy(ca, command.TrustedCas)))
         {
             return (
                 ErrorCode.CertificateUntrusted,

@@ -211,8 +211,8 @@ internal sealed class MembershipProber(
         exit(
             ErrorCode.MonitorRemoved,
             $"mon.{settings.Name} {whatHappened} the cluster (current monitors: {memberNames}); "
-                + $"delete its data directory {settings.DataDirectory}, "
-                + $"or re-add it with 'cairn auth issue mon.{settings.Name}' "
+                + $"delete its data directory {settings.DataDirectory}; "
+                + $"you can then re-add it with 'cairn auth issue mon.{settings.Name}' "
                 + $"and 'cairn mon add {settings.Name} {self.Address}'"
         );
     }
