@@ -32,6 +32,14 @@ public sealed class KeyTests
         string text = await cluster.CairnAsync("auth", "token", "client.thief");
         Token token = Token.Parser.ParseFrom(Base64Url.DecodeFromChars(text.Trim().AsSpan("cairn1.".Length)));
         using ECDsa key = ClusterCa.GenerateKey();
+
+        // A monitor that a thief runs sees only this part of a token that another host redeems.
+        Token overheard = new(token) { Claim = JoinClaims.RemoveSecret(token.Claim) };
+        MonitorException unproven = await Assert.ThrowsAsync<MonitorException>(() =>
+            CertificateClient.RedeemJoinTokenAsync(overheard, key, TimeProvider.System, default)
+        );
+        ErrorAssert.Mentions(unproven.Message, "does not prove");
+
         Task RedeemAsync() => CertificateClient.RedeemJoinTokenAsync(token, key, TimeProvider.System, default);
         await RedeemAsync();
         await RedeemAsync();

@@ -1,7 +1,7 @@
-using System.Security.Cryptography;
 using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Google.Protobuf;
@@ -10,13 +10,11 @@ namespace Cairn.Control;
 
 /// <summary>
 /// Creates join tokens. A token contains a claim, which consists of a random secret and the names to be certified. The
-/// monitors store the hash of the claim instead of the secret, and sign a key for the host that presents the claim
-/// itself.
+/// monitors store the hash of the claim instead of the secret, and sign a key for the host that proves that it has
+/// the secret.
 /// </summary>
 internal static class JoinTokenFactory
 {
-    private const int SecretBytes = 32;
-
     /// <summary>Generates a random join token and registers it with the monitors.</summary>
     /// <param name="isIssue">Whether the cluster log shows the command as "auth issue" instead of "auth token".</param>
     /// <param name="parent">A token without which the new one is invalid.</param>
@@ -34,16 +32,16 @@ internal static class JoinTokenFactory
 
         // The claim, with its secret, goes into the token. The monitors store only a record with its hash. KeepOld
         // keeps the entity's existing certificates valid, and Confirm allows revoking them even if they are in use.
-        ByteString claim = CreateClaim(request);
+        ByteString claim = JoinClaims.Create($"{request.Entity}", request.Hosts);
         AuthCreateToken create = new()
         {
             Token = new()
             {
-                TokenHash = HashClaim(claim),
+                TokenHash = JoinClaims.Hash(claim),
                 Entity = $"{request.Entity}",
                 Hosts = { request.Hosts },
                 KeepExisting = request.KeepOld,
-                ParentHash = parent is null ? ByteString.Empty : HashClaim(parent.Claim),
+                ParentHash = parent is null ? ByteString.Empty : JoinClaims.Hash(parent.Claim),
             },
             DurationMs = (ulong)lifetime.TotalMilliseconds,
             Confirm = request.Confirm,
@@ -82,18 +80,4 @@ internal static class JoinTokenFactory
         bool hasMonitorMap = map.Monitors.Version > 0;
         return hasMonitorMap ? map.Monitors.Members.Select(m => m.Address) : config.MonitorHosts.Select(h => $"{h}");
     }
-
-    /// <summary>Encodes a new random secret together with the names that are to be certified.</summary>
-    private static ByteString CreateClaim(IssuanceRequest request)
-    {
-        Claim claim = new()
-        {
-            Secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes)),
-            Entity = $"{request.Entity}",
-            Hosts = { request.Hosts },
-        };
-        return claim.ToByteString();
-    }
-
-    private static ByteString HashClaim(ByteString claim) => ByteString.CopyFrom(SHA256.HashData(claim.Span));
 }

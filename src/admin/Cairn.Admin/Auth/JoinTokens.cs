@@ -65,7 +65,7 @@ internal static class JoinTokens
         AuthRevokeOne revoke = new()
         {
             Entity = $"{GetEntity(token.Claim)}",
-            TokenId = CredentialIds.FromHash(SHA256.HashData(token.Claim.Span)),
+            TokenId = CredentialIds.FromHash(JoinClaims.Hash(token.Claim).Span),
         };
         return monitors.SubmitAsync(new() { AuthRevokeOne = revoke }, cancellationToken);
     }

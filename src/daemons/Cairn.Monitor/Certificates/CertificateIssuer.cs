@@ -320,18 +320,20 @@ internal sealed class CertificateIssuer(
 
             // The token is identified by the hash of its encoded claim. The command ID depends only on that and the
             // key, so a caller that retries after a lost reply finds the result of its first attempt.
-            ByteString tokenHash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
+            ByteString tokenHash = JoinClaims.Hash(request.Claim);
             ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
             RedemptionLookup lookup = new(feed, commandId);
             CommandResult? earlier = lookup.Find();
             if (earlier is not null)
             {
+                RequireEndorsement(request, claim);
                 return earlier;
             }
 
             // The token is checked before the command is submitted, because unauthenticated peers must not be able to
             // fill the log.
             RequireTokenInMap(state.Map!, tokenHash, claim);
+            RequireEndorsement(request, claim);
             RequirePossessionOfKey(state.Map!, request, claim);
 
             Command command = CreateRedeemCommand(commandId, tokenHash, claim, certificate);
@@ -373,6 +375,19 @@ internal sealed class CertificateIssuer(
             Certificate = certificate,
         };
         return new Command { Id = commandId, AuthRedeemToken = redeem };
+    }
+
+    private static void RequireEndorsement(RedeemRequest request, Claim claim)
+    {
+        if (JoinClaims.IsEndorsed(request, claim))
+        {
+            return;
+        }
+
+        throw CreateDeniedException(
+            ErrorCode.TokenInvalid,
+            "the request does not prove that the caller has the token; create and redeem it with the 'cairn' of this release"
+        );
     }
 
     /// <summary>

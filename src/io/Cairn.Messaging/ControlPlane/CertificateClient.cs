@@ -65,7 +65,8 @@ public static class CertificateClient
         Action<string>? report = null
     )
     {
-        ByteString signature = ByteString.CopyFrom(key.SignData(token.Claim.Span, HashAlgorithmName.SHA256));
+        ByteString claim = JoinClaims.RemoveSecret(token.Claim);
+        ByteString signature = ByteString.CopyFrom(key.SignData(claim.Span, HashAlgorithmName.SHA256));
         return RedeemAsync(token, new PublicKey(key), signature, time, report, cancellationToken);
     }
 
@@ -87,12 +88,14 @@ public static class CertificateClient
         CancellationToken cancellationToken
     )
     {
+        ByteString publicKey = ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo());
         RedeemRequest request = new()
         {
-            Claim = token.Claim,
+            Claim = JoinClaims.RemoveSecret(token.Claim),
             Epoch = token.Epoch,
-            PublicKey = ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()),
+            PublicKey = publicKey,
             Signature = signature,
+            Endorsement = JoinClaims.Endorse(token.Claim, publicKey),
         };
         TrustedCas known = TrustedCas.From(token.TrustedCasVersion, token.TrustedCas);
         return RequestCertificateAsync(
