@@ -149,38 +149,39 @@ public sealed class MemberTests
         }
     }
 
-    [Theory]
-    [InlineData("member", false)]
-    [InlineData("added again", false)]
-    [InlineData("moved", true)]
-    [InlineData("new", true)]
-    public void A_report_that_it_is_joining_does_not_let_a_monitor_replace_its_state(string history, bool mayFetch)
+    [Fact]
+    public void A_report_that_it_is_joining_does_not_let_an_established_monitor_replace_its_state()
     {
         using TestQuorum quorum = TestQuorum.Create(2);
         MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(quorum.ConfPath, "mon.b"));
         MonitorEntry other = settings.Members[0].ToEntry();
         MonitorEntry self = settings.Self.ToEntry();
-        MonitorMap own = history switch
-        {
-            "member" => MonitorMap.Create([other, self]),
-            "moved" => MonitorMap.Create([other, self with { Address = "127.0.0.1:1" }]),
-            _ => MonitorMap.Create([other]).WithJoining(self),
-        };
-        OsdMap map = new()
-        {
-            Fsid = quorum.Fsid,
-            Epoch = new Epoch(5),
-            Crush = Crush.CrushMap.CreateDefault(),
-            Monitors = own,
-        };
-        StateFeed feed = new();
-        feed.Publish(new MonitorState { Map = map });
-        MonitorMembership members = new(settings, feed);
+        MonitorMap asMember = MonitorMap.Create([other, self]);
+        MonitorMap asJoining = MonitorMap.Create([other]).WithJoining(self);
+        MonitorMap atOldAddress = MonitorMap.Create([other, self with { Address = "127.0.0.1:1" }]);
 
-        MonitorMap reported = MonitorMap.Create([other], own.Version + 1).WithJoining(self);
-        members.UpdateFromProbe(new ProbeReply { Epoch = 6, Monitors = reported.ToWire() });
+        Assert.False(MayFetchState(asMember, isNew: false));
+        Assert.False(MayFetchState(asJoining, isNew: false));
+        Assert.True(MayFetchState(atOldAddress, isNew: false));
+        Assert.True(MayFetchState(asJoining, isNew: true));
 
-        Assert.Equal(mayFetch, members.MayFetchState(isNew: history == "new"));
+        bool MayFetchState(MonitorMap own, bool isNew)
+        {
+            OsdMap map = new()
+            {
+                Fsid = quorum.Fsid,
+                Epoch = new Epoch(5),
+                Crush = Crush.CrushMap.CreateDefault(),
+                Monitors = own,
+            };
+            StateFeed feed = new();
+            feed.Publish(new MonitorState { Map = map });
+            MonitorMembership members = new(settings, feed);
+
+            MonitorMap reported = MonitorMap.Create([other], own.Version + 1).WithJoining(self);
+            members.UpdateFromProbe(new ProbeReply { Epoch = 6, Monitors = reported.ToWire() });
+            return members.MayFetchState(isNew);
+        }
     }
 
     [Fact]

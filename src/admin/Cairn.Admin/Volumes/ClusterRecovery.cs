@@ -289,7 +289,11 @@ public sealed class ClusterRecovery : IDisposable
 
     /// <summary>Identities are restored after the volumes, which can be hours after the plan has trusted them.</summary>
     private BucketRestorer CreateIdentityRestorer() =>
-        new(_monitors) { Conditions = [new NoLockoutCondition(PlannedLockoutId)] };
+        new(_monitors)
+        {
+            TrustsTarget = _options.TrustsTarget,
+            Conditions = [new NoLockoutCondition(PlannedLockoutId)],
+        };
 
     private VolumeRestorer CreateRestorer(RecoveryStep[] steps)
     {
