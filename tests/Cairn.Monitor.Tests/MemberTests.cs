@@ -167,21 +167,31 @@ public sealed class MemberTests
 
         bool MayFetchState(MonitorMap own, bool isNew)
         {
-            OsdMap map = new()
-            {
-                Fsid = quorum.Fsid,
-                Epoch = new Epoch(5),
-                Crush = Crush.CrushMap.CreateDefault(),
-                Monitors = own,
-            };
-            StateFeed feed = new();
-            feed.Publish(new MonitorState { Map = map });
-            MonitorMembership members = new(settings, feed);
-
+            MonitorMembership members = CreateMembership(settings, own);
             MonitorMap reported = MonitorMap.Create([other], own.Version + 1).WithJoining(self);
             members.UpdateFromProbe(new ProbeReply { Epoch = 6, Monitors = reported.ToWire() });
             return members.MayFetchState(isNew);
         }
+    }
+
+    [Fact]
+    public void The_leader_believes_a_reported_map_only_if_that_excludes_it()
+    {
+        using TestQuorum quorum = TestQuorum.Create(2);
+        MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(quorum.ConfPath, "mon.b"));
+        MonitorEntry other = settings.Members[0].ToEntry();
+        MonitorEntry self = settings.Self.ToEntry();
+        MonitorMembership members = CreateMembership(settings, MonitorMap.Create([other, self]));
+        ProbeReply hiding = new() { Monitors = MonitorMap.Create([self], version: 1000).ToWire() };
+        ProbeReply promoted = new() { Monitors = MonitorMap.Create([other], version: 2).ToWire() };
+
+        members.UpdateFromProbe(hiding);
+        members.UpdateAsLeader([hiding]);
+        Assert.Equal(2, members.Members.Count);
+
+        members.UpdateAsLeader([promoted]);
+        members.UpdateAsLeader([]);
+        Assert.True(members.IsExcluded);
     }
 
     [Fact]
@@ -253,5 +263,19 @@ public sealed class MemberTests
         Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
         quorum.Start("d");
         await quorum.WaitForMembersAsync([.. new[] { leader, others[1], "d" }.Order(StringComparer.Ordinal)]);
+    }
+
+    private static MonitorMembership CreateMembership(MonitorSettings settings, MonitorMap own)
+    {
+        OsdMap map = new()
+        {
+            Fsid = settings.Fsid,
+            Epoch = new Epoch(5),
+            Crush = Crush.CrushMap.CreateDefault(),
+            Monitors = own,
+        };
+        StateFeed feed = new();
+        feed.Publish(new MonitorState { Map = map });
+        return new MonitorMembership(settings, feed);
     }
 }

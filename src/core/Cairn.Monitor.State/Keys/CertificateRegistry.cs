@@ -66,9 +66,7 @@ public sealed class CertificateRegistry
     internal CertificateRegistry With(CertificateRecord record, RevocationList revocations)
     {
         ImmutableArray<CertificateRecord> records = Of(record.Entity);
-        var oldestRevoked = records
-            .Where(c => IsRevoked(c, revocations) && !IsEvidence(c))
-            .SkipLast(MaxRevokedPerEntity);
+        var oldestRevoked = records.Where(c => IsRevoked(c, revocations)).SkipLast(MaxRevokedPerEntity);
         HashSet<ulong> droppedKeyIds = [.. oldestRevoked.Select(static c => c.KeyId), record.KeyId];
 
         records = records.RemoveAll(c => droppedKeyIds.Contains(c.KeyId)).Add(record);
@@ -79,11 +77,4 @@ public sealed class CertificateRegistry
 
     internal static bool IsRevoked(CertificateRecord record, RevocationList revocations) =>
         revocations.IsRevoked(record.Entity, record.Generation, record.KeyId);
-
-    /// <summary>
-    /// Whether a record shows who has obtained a monitor's key. A lockout names those keys even if they are revoked, so a
-    /// thief must not be able to displace the record with later ones.
-    /// </summary>
-    private static bool IsEvidence(CertificateRecord record) =>
-        record.Lineage.Count > 0 && record.Entity.StartsWith("mon.", StringComparison.Ordinal);
 }

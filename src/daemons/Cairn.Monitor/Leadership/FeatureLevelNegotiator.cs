@@ -112,13 +112,7 @@ internal sealed class FeatureLevelNegotiator(
         long term = node.LeaderTerm;
         MonitorPeer[] others = [.. members.Others];
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
-        foreach (ProbeReply reply in replies.OfType<ProbeReply>())
-        {
-            // A reply may reveal that another monitor was promoted in a recovery, so that this one is no longer a
-            // member.
-            members.UpdateFromProbe(reply);
-        }
-
+        members.UpdateAsLeader(replies.OfType<ProbeReply>());
         CacheReplies(term, others, replies);
     }
 

@@ -144,6 +144,26 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
     }
 
     /// <summary>
+    /// Records the replies to the leader. Its own map is the newest, so that no member can hide itself with another. The
+    /// exception is a map without this monitor, which shows that another was promoted in a recovery.
+    /// </summary>
+    public void UpdateAsLeader(IEnumerable<ProbeReply> replies)
+    {
+        if (!IsExcluded)
+        {
+            _reported = new Report(MonitorMap.None, 0);
+        }
+
+        foreach (ProbeReply reply in replies)
+        {
+            if (MonitorMap.FromWire(reply.Monitors).FindMember(settings.Name) is null)
+            {
+                UpdateFromProbe(reply);
+            }
+        }
+    }
+
+    /// <summary>
     /// Creates a peer for an address in mon_host. The address stands in for its name and Raft address.
     /// </summary>
     private static MonitorPeer CreateUnnamedPeer(HostPort address) => new(address.ToString(), address, address);
