@@ -146,14 +146,20 @@ public sealed class HostAdminTests(ClusterFixture fixture)
             "the monitor to miss its key"
         );
 
-        CliResult added = await cluster.TryCairnAsync("host", "add", "other", "--monitor");
+        CliResult withMonitor = await cluster.TryCairnAsync("host", "add", "other", "--monitor");
+        CliResult added = await cluster.TryCairnAsync("host", "add", "other");
 
+        ErrorAssert.Mentions(withMonitor.Error, "mon.other requires the CA key");
         ErrorAssert.Mentions(added.Error, "CA key", "cairn-bootstrap-mon");
         ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "token", "client.first")).Error, "CA key");
         File.Move(key + ".away", key);
         string conf = Path.Combine(cluster.DataDirectory, "other", "cairn.conf");
-        JoinResult joined = await AuthAdmin.JoinAsync(GetToken(added.Output), conf, "client.other");
-        Assert.Equal(["mon.other"], joined.Daemons);
+        await AuthAdmin.JoinAsync(GetToken(added.Output), conf, "client.other");
+
+        string token = GetToken(await cluster.CairnAsync("host", "add", "third", "--monitor"));
+        conf = Path.Combine(cluster.DataDirectory, "third", "cairn.conf");
+        JoinResult joined = await AuthAdmin.JoinAsync(token, conf, "client.third");
+        Assert.Equal(["mon.third"], joined.Daemons);
     }
 
     /// <summary>Creates a pool that has a replica on each of the three hosts, and needs two of them.</summary>

@@ -64,23 +64,6 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public void Later_revoked_keys_do_not_displace_the_key_that_a_thief_has_obtained_for_a_monitor()
-    {
-        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
-        Obtain(alice, "mon.z");
-        for (int i = 0; i < 30; i++)
-        {
-            Assert.Null(Revoke("mon.z", stolenSince: Tick()).Code);
-            Obtain(_admin, "mon.z");
-        }
-
-        ChangeResult result = Revoke("client.alice", stolenSince: 0);
-
-        Assert.Null(result.Code);
-        Assert.Contains("mon.z", result.Message);
-    }
-
-    [Fact]
     public void A_revocation_does_not_lower_a_generation_that_a_thief_has_forged()
     {
         OsdMap map = _world.Map;

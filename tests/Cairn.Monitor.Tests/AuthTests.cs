@@ -279,7 +279,7 @@ public sealed class AuthTests
     }
 
     [Fact]
-    public async Task A_new_CA_must_be_signed_with_the_key_of_the_current_CA()
+    public async Task A_new_CA_and_the_token_of_a_monitor_must_be_signed_with_the_CA_key()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         using ClusterCa current = ClusterCa.Open(Path.Combine(quorum.Directory, "tls"));
@@ -305,6 +305,24 @@ public sealed class AuthTests
         Assert.False(await TrySetAsync(current, other, signer: other));
         Assert.False(await TrySetAsync(other, current, signer: other));
         Assert.True(await TrySetAsync(current, other, signer: current));
+
+        async Task<CommandResult> CreateMonitorTokenAsync(ClusterCa? signer, string signedEntity)
+        {
+            Maps.Wire.JoinTokenEntry token = new() { Entity = "mon.z", TokenHash = ByteString.CopyFrom(new byte[32]) };
+            AuthCreateToken create = new()
+            {
+                Token = token,
+                DurationMs = 60_000,
+                CaSignature = signer?.Sign(new Maps.Wire.JoinTokenEntry(token) { Entity = signedEntity })
+                    ?? ByteString.Empty,
+            };
+            return await quorum.SubmitAsync(new Command { AuthCreateToken = create });
+        }
+
+        // An administrator's key alone does not yield the key of a monitor.
+        Assert.Equal(ErrorCode.PermissionDenied, (await CreateMonitorTokenAsync(signer: null, "mon.z")).Code);
+        Assert.Equal(ErrorCode.PermissionDenied, (await CreateMonitorTokenAsync(current, "mon.other")).Code);
+        Assert.Equal(CommandStatus.Ok, (await CreateMonitorTokenAsync(current, "mon.z")).Status);
 
         // An administrator's key alone cannot abort the rotation either.
         Maps.Wire.TrustedCaList aborted = new()

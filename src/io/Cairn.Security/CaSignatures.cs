@@ -1,6 +1,7 @@
 using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using Cairn.Maps.Wire;
 using Google.Protobuf;
 
@@ -16,12 +17,17 @@ public static class CaSignatures
         return unsigned.ToByteArray();
     }
 
+    /// <summary>Returns the bytes that the signature of a monitor's join token covers.</summary>
+    public static byte[] GetSignedBytes(JoinTokenEntry token) =>
+        Encoding.UTF8.GetBytes($"token for {token.Entity}: {Convert.ToHexString(token.TokenHash.Span)}");
+
     /// <summary>Whether a CA has signed a list.</summary>
-    public static bool IsSignedBy(X509Certificate2 authority, TrustedCaList list)
-    {
-        using ECDsa? key = authority.GetECDsaPublicKey();
-        return key is not null && key.VerifyData(GetSignedBytes(list), list.Signature.Span, HashAlgorithmName.SHA256);
-    }
+    public static bool IsSignedBy(X509Certificate2 authority, TrustedCaList list) =>
+        Verify(authority, GetSignedBytes(list), list.Signature);
+
+    /// <summary>Whether a CA has signed a join token.</summary>
+    public static bool IsSignedBy(X509Certificate2 authority, JoinTokenEntry token, ByteString signature) =>
+        Verify(authority, GetSignedBytes(token), signature);
 
     /// <summary>Whether a certificate has a CA's key and is signed with it, so that it can replace that CA's certificate.</summary>
     /// <remarks>A chain does not check this, because it accepts any certificate that is given to it as a root.</remarks>
@@ -44,5 +50,11 @@ public static class CaSignatures
         {
             return false;
         }
+    }
+
+    private static bool Verify(X509Certificate2 authority, byte[] signedBytes, ByteString signature)
+    {
+        using ECDsa? key = authority.GetECDsaPublicKey();
+        return key is not null && key.VerifyData(signedBytes, signature.Span, HashAlgorithmName.SHA256);
     }
 }

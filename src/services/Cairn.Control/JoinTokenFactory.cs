@@ -1,4 +1,6 @@
+using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
@@ -52,6 +54,11 @@ internal static class JoinTokenFactory
             create.Token.StolenSinceUnixMs = request.StolenSince.Value.ToUnixTimeMilliseconds();
         }
 
+        if (request.Entity.Type == EntityType.Monitor)
+        {
+            create.CaSignature = SignWithCaKey(monitors, create.Token);
+        }
+
         CommandResult result = await monitors.ExecuteCommandAsync(
             new() { AuthCreateToken = create },
             cancellationToken
@@ -70,6 +77,25 @@ internal static class JoinTokenFactory
             TrustedCasVersion = trustedCas.Version,
             MsMode = monitors.GetConnectionMode(map),
         };
+    }
+
+    /// <exception cref="AdminException">This host does not have the key of the issuing CA.</exception>
+    private static ByteString SignWithCaKey(MonitorConnection monitors, Maps.Wire.JoinTokenEntry token)
+    {
+        monitors.ThrowIfActingForUser("obtain a monitor's key");
+        try
+        {
+            using ClusterCa ca = ClusterCa.Open(monitors.Config.TlsDirectory, monitors.Identity.TrustedCas.Current);
+            return ca.Sign(token);
+        }
+        catch (IdentityException e)
+        {
+            throw new AdminException(
+                ErrorCode.PermissionDenied,
+                $"a key for {token.Entity} requires the CA key; run this as root on a host that has it ({e.Message})",
+                e
+            );
+        }
     }
 
     /// <summary>

@@ -12,7 +12,10 @@ internal static class HostCommands
     {
         get
         {
-            var monitor = Flag("--monitor", "Run a monitor on each host. A cluster should have three or five.");
+            var monitor = Flag(
+                "--monitor",
+                "Run a monitor on each host. A cluster should have three or five. Requires the CA key."
+            );
             var pools = Texts(
                 "--pool NAME",
                 "Allow the hosts to attach and serve the volumes of this pool. Can be repeated."

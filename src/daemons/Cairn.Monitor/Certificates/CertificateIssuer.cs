@@ -424,7 +424,7 @@ internal sealed class CertificateIssuer(
             throw CreateDeniedException(
                 ErrorCode.TokenInvalid,
                 "the token has already been used, has expired, or was revoked; "
-                    + "create a new one with 'cairn auth token'"
+                    + "create a new one with 'cairn auth token' of this release"
             );
         }
     }

@@ -219,7 +219,7 @@ internal sealed class CommandRpcHandler(
     }
 
     /// <summary>
-    /// Checks commands that mute a health check, change the monitors, or change the trusted CAs. This may modify the
+    /// Checks commands that mute a health check, change the monitors, or need the CA key. This may modify the
     /// command: a monitor's removal gets the version of the member list, and a host's revocation gets the reachable
     /// monitors.
     /// </summary>
@@ -244,7 +244,29 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Refused(membershipError.Value.Code, membershipError.Value.Message);
         }
 
-        return CheckTrustedCas(command);
+        return CheckTrustedCas(command) ?? CheckMonitorToken(command.AuthCreateToken);
+    }
+
+    /// <summary>
+    /// Refuses a join token for a monitor unless it was created with the CA key. The whole cluster believes a monitor, so
+    /// the thief of an administrator's key could otherwise run one, and let it answer the lockout.
+    /// </summary>
+    private ChangeResult? CheckMonitorToken(AuthCreateToken? create)
+    {
+        if (create?.Token is not { } token || !token.Entity.StartsWith("mon.", StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        if (identity.TrustedCas.All.Any(ca => CaSignatures.IsSignedBy(ca, token, create.CaSignature)))
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.PermissionDenied,
+            "a token for a monitor must be signed with the CA key; run the 'cairn' of this release on a host that has it"
+        );
     }
 
     /// <summary>Returns why a command's list of trusted CAs is refused, or null if it is valid or absent.</summary>

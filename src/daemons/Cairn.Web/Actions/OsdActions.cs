@@ -21,11 +21,7 @@ internal static class OsdActions
         Text("osd", "OSD", "osd.3"),
         Flag("--now", "Do not drain it first"),
     ];
-    private static readonly ActionField[] NewHost =
-    [
-        Text("name", "Short host name"),
-        Flag("--monitor", "Run a monitor on it"),
-    ];
+    private static readonly ActionField[] NewHost = [Text("name", "Short host name")];
     private static readonly ActionField[] Scrub =
     [
         List("targets", "Pools, PGs or OSDs; all if empty").Optional(),

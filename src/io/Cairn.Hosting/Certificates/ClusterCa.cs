@@ -197,14 +197,18 @@ public sealed class ClusterCa : IDisposable
     }
 
     /// <summary>Signs a list of CAs, to prove that the holder of this CA's key has chosen them.</summary>
-    public ByteString Sign(TrustedCaList list)
-    {
-        using ECDsa key = Certificate.GetECDsaPrivateKey()!;
-        byte[] signature = key.SignData(CaSignatures.GetSignedBytes(list), HashAlgorithmName.SHA256);
-        return ByteString.CopyFrom(signature);
-    }
+    public ByteString Sign(TrustedCaList list) => SignBytes(CaSignatures.GetSignedBytes(list));
+
+    /// <summary>Signs the join token of a monitor, to prove that the holder of this CA's key has created it.</summary>
+    public ByteString Sign(Maps.Wire.JoinTokenEntry token) => SignBytes(CaSignatures.GetSignedBytes(token));
 
     public void Dispose() => Certificate.Dispose();
+
+    private ByteString SignBytes(byte[] bytes)
+    {
+        using ECDsa key = Certificate.GetECDsaPrivateKey()!;
+        return ByteString.CopyFrom(key.SignData(bytes, HashAlgorithmName.SHA256));
+    }
 
     /// <summary>
     /// Issues an entity's certificate, which is backdated to allow for clock skew. It expires after its lifetime or
