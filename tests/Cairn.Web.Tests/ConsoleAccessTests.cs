@@ -45,6 +45,7 @@ public sealed class ConsoleAccessTests(ConsoleFixture fixture)
         await Cluster.CairnAsync("web", "allow", "client.chief", "--manage-access", Confirm);
         using ApiClient manager = await Console.LogInAsync("--user", "client.chief");
         (await manager.ActAsync("auth-add", NewClient)).Expect(OK, "allow r");
+        (await manager.ActAsync("host-add", "{'name': 'host7'}")).Expect(OK, "cairn-bootstrap --join");
 
         await Cluster.CairnAsync("web", "allow", "client.chief", Confirm);
         await WaitUntilEndedAsync(manager);

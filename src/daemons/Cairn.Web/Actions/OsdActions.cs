@@ -302,7 +302,9 @@ internal static class OsdActions
     private static async Task<string> AddHostAsync(PlanContext context, CancellationToken token)
     {
         string name = context["name"];
-        HostJoinOptions options = new() { Monitor = context.Arguments.IsSet("monitor") };
+
+        // The console cannot add a monitor, because that requires the CA key.
+        HostJoinOptions options = new();
         IReadOnlyList<HostToken> joinTokens = await context.Admin.Hosts.AddAsync([name], options, token);
         return $"On {name}, run this as root within an hour:\ncairn-bootstrap --join <<<{joinTokens[0].Token}";
     }
