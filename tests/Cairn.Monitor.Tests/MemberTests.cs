@@ -187,6 +187,7 @@ public sealed class MemberTests
 
         members.UpdateFromProbe(hiding);
         members.UpdateAsLeader([hiding]);
+        members.UpdateAsLeader([new ProbeReply { Epoch = 1000, Monitors = MonitorMap.Create([other]).ToWire() }]);
         Assert.Equal(2, members.Members.Count);
 
         members.UpdateAsLeader([promoted]);

@@ -38,14 +38,7 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
     }
 
     /// <summary>Whether the others have continued without this monitor, regardless of its own state.</summary>
-    public bool IsExcluded
-    {
-        get
-        {
-            MonitorMap reported = _reported.Map;
-            return reported.Version > Local.Version && reported.FindMember(settings.Name) is null;
-        }
-    }
+    public bool IsExcluded => Excludes(_reported.Map);
 
     /// <summary>The voting members, as far as this monitor knows.</summary>
     public IReadOnlyList<MonitorPeer> Members
@@ -145,7 +138,7 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
 
     /// <summary>
     /// Records the replies to the leader. Its own map is the newest, so that no member can hide itself with another. The
-    /// exception is a map without this monitor, which shows that another was promoted in a recovery.
+    /// exception is a later map without this monitor, which shows that another was promoted in a recovery.
     /// </summary>
     public void UpdateAsLeader(IEnumerable<ProbeReply> replies)
     {
@@ -156,7 +149,7 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
 
         foreach (ProbeReply reply in replies)
         {
-            if (MonitorMap.FromWire(reply.Monitors).FindMember(settings.Name) is null)
+            if (Excludes(MonitorMap.FromWire(reply.Monitors)))
             {
                 UpdateFromProbe(reply);
             }
@@ -167,6 +160,9 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
     /// Creates a peer for an address in mon_host. The address stands in for its name and Raft address.
     /// </summary>
     private static MonitorPeer CreateUnnamedPeer(HostPort address) => new(address.ToString(), address, address);
+
+    private bool Excludes(MonitorMap reported) =>
+        reported.Version > Local.Version && reported.FindMember(settings.Name) is null;
 
     private bool IsAnotherMonitor(MonitorPeer peer) =>
         peer.Name != settings.Name && peer.Address != settings.Self.Address;
