@@ -233,6 +233,19 @@ public sealed class MonitorRecoveryPlanTests
     public void Recovery_is_impossible_without_any_map() =>
         Assert.Null(MonitorRecoveryPlan.Create(MonitorState.Empty, null, []));
 
+    [Fact]
+    public void A_join_token_in_the_map_of_an_OSD_is_not_recovered()
+    {
+        OsdMap genuine = _world.Map;
+        Maps.Wire.JoinTokenEntry planted = new() { Entity = "mon.a", KeepExisting = true };
+        OsdMap forged = genuine with { Revocations = genuine.Revocations with { JoinTokens = [planted] } };
+        _maps.Add(forged.AsSuccessorOf(genuine));
+
+        MonitorState recovered = GetOsdMaps(0).Recover(_world.State);
+
+        Assert.Empty(recovered.Map!.Revocations.JoinTokens);
+    }
+
     private OsdState Boot(MonitorState state, int osd)
     {
         Wire.LogEntry entry = new() { StampUnixMs = _world.NowMs, FeatureLevel = FeatureLevel.Latest };

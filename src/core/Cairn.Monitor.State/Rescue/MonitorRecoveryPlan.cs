@@ -230,6 +230,9 @@ public sealed class MonitorRecoveryPlan
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
             NewestSnapshot = map.NewestSnapshot + MaxUnknownSnapshots,
         };
+
+        // The map can come from any OSD, and the thief of an OSD's key could have added a token for any entity to it.
+        next = next with { Revocations = next.Revocations with { JoinTokens = [] } };
         return next.AsSuccessorOf(map);
     }
 
