@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Fuzz.Inputs;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State;
@@ -41,8 +42,6 @@ internal sealed class CommandTarget : FuzzTarget
         "profile volume-host-issuer user=client.*",
         "profile volumes pool=vms",
     ];
-
-    private static readonly ClusterObservation NoReports = new([], [], []);
 
     public override string Name => "commands";
 
@@ -162,14 +161,30 @@ internal sealed class CommandTarget : FuzzTarget
             return null;
         }
 
-        if (CommandPreviewer.Supports(command))
+        bool hasPreview = CommandPreviewer.Supports(command);
+        bool isDestructive = SafetyPolicy.IsForced(command) is not null;
+        received.Sender = new Sender { Entity = entity, CommandLine = CommandFormatter.Format(command, state) };
+        if (!hasPreview && !isDestructive)
         {
-            CommandPreviewer.Preview(state, command, NoReports);
+            return received;
         }
 
-        received.Sender = new Sender { Entity = entity, CommandLine = CommandFormatter.Format(command, state) };
-        ChangeResult? refusal = SafetyPolicy.Check(state, received, NoReports);
+        ClusterObservation seen = ObserveWithoutReports(state.Map!);
+        if (hasPreview)
+        {
+            CommandPreviewer.Preview(state, command, seen);
+        }
+
+        ChangeResult? refusal = SafetyPolicy.Check(state, received, seen);
         return refusal is null ? received : null;
+    }
+
+    /// <summary>Returns what a leader knows before any OSD has reported to it. That includes a view of every PG.</summary>
+    private static ClusterObservation ObserveWithoutReports(OsdMap map)
+    {
+        ClusterMapping mapping = ClusterMapping.Compute(map, previous: null);
+        PgView[] pgs = new ClusterStats().GetPgViews(mapping, nowMs: 0, staleAfterMs: 0);
+        return new ClusterObservation(pgs, Osds: [], Monitors: []);
     }
 
     private static bool Authorize(MonitorState state, string entity, Command command)
