@@ -1,10 +1,13 @@
 using Cairn.Client;
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
 
 namespace Cairn.Admin.Tests;
 
 /// <summary>
-/// Tests the recovery of a monitor, from the commands that prepare it to a monitor that serves again. The clusters have
-/// no OSDs, because the simulated ones do not renew their certificates.
+/// Tests the recovery of a monitor, from the commands that prepare it to a monitor that serves again. The cluster that
+/// rotates its CA has no OSDs, because the simulated ones do not renew their certificates.
 /// </summary>
 public sealed class MonitorRescueTests
 {
@@ -53,5 +56,42 @@ public sealed class MonitorRescueTests
         await cluster.StartMonitorAsync();
 
         Assert.Equal(secret, await admin.Secrets.GetAsync("app/key"));
+    }
+
+    [Fact]
+    public async Task Rights_that_only_one_OSD_knows_of_are_recovered_only_with_the_digest_of_those_rights()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
+        OsdMap genuine = await cluster.GetMapAsync();
+        OsdMap forged = genuine with { Auth = genuine.Auth.Add("client.thief", new ClientCaps("allow *", "")) };
+        await using ForgingOsd thief = new(cluster, forged.AsSuccessorOf(genuine));
+        await thief.StartAsync();
+        string[] rebuild = ["rebuild", "--osd", thief.Address];
+        string genuineDigest = new AccessSummary(genuine).Digest;
+
+        // The helper passes the genuine map in a file, which stands for an honest OSD.
+        await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RecoverMonitorAsync(rebuild));
+        rebuild = [.. rebuild, "--map", cluster.OsdMapPath, "--confirm-access"];
+        await Assert.ThrowsAsync<InvalidOperationException>(() =>
+            cluster.RunMonitorToolAsync([.. rebuild, genuineDigest])
+        );
+        await cluster.RunMonitorToolAsync([.. rebuild, new AccessSummary(forged).Digest]);
+    }
+
+    [Fact]
+    public async Task The_map_of_a_revoked_OSD_is_refused_even_if_it_changes_no_rights()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
+        await cluster.CairnAsync("auth", "revoke", "osd.0", "--yes-i-really-mean-it");
+        OsdMap genuine = await cluster.GetMapAsync();
+        await cluster.StopMonitorAsync();
+        OsdMap forged = genuine with { Flags = OsdMapFlags.NoOut, Epoch = new Epoch(genuine.Epoch.Value + 100) };
+        await using ForgingOsd thief = new(cluster, forged.AsSuccessorOf(forged));
+        await thief.StartAsync();
+        string[] promote = ["promote", "--osd", thief.Address, "--yes-i-really-mean-it"];
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RunMonitorToolAsync(promote));
+
+        await cluster.RunMonitorToolAsync([.. promote, "--without-osds"]);
     }
 }

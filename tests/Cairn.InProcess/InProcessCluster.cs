@@ -7,6 +7,8 @@ using Cairn.Configuration;
 using Cairn.Erasure;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
+using Cairn.Maps;
+using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 
 namespace Cairn.InProcess;
@@ -33,6 +35,9 @@ public sealed class InProcessCluster : IAsyncDisposable
     public string ConfPath => Path.Combine(DataDirectory, "cairn.conf");
 
     public string MonitorDataDirectory => Path.Combine(DataDirectory, "mon.a");
+
+    /// <summary>The file in which <see cref="RecoverMonitorAsync"/> saves the OSDs' map.</summary>
+    public string OsdMapPath => Path.Combine(DataDirectory, "osdmap");
 
     /// <summary>
     /// The cluster's loopback address. No other cluster uses it, so a test can bind fixed ports on it.
@@ -112,14 +117,20 @@ public sealed class InProcessCluster : IAsyncDisposable
     /// <exception cref="InvalidOperationException">The command has failed.</exception>
     public Task RunMonitorToolAsync(params string[] arguments) => RunMonitorCommand(arguments).WaitForExitAsync();
 
+    /// <summary>Returns the monitor's current map. The cluster must have an OSD.</summary>
+    public async Task<OsdMap> GetMapAsync()
+    {
+        MapUpdate update = MapUpdate.Parser.ParseFrom(await _osds!.ExportMapAsync());
+        return OsdMap.Decode(update.Full.Span);
+    }
+
     /// <summary>Deletes the monitor, and recovers it with <c>rebuild</c> or <c>restore</c> and the OSDs' map.</summary>
     public async Task RecoverMonitorAsync(params string[] arguments)
     {
-        string mapFile = Path.Combine(DataDirectory, "osdmap");
-        await File.WriteAllBytesAsync(mapFile, await _osds!.ExportMapAsync());
+        await File.WriteAllBytesAsync(OsdMapPath, await _osds!.ExportMapAsync());
         await StopMonitorAsync();
         Directory.Delete(MonitorDataDirectory, recursive: true);
-        await RunMonitorToolAsync([.. arguments, "--map", mapFile]);
+        await RunMonitorToolAsync([.. arguments, "--map", OsdMapPath]);
         await StartMonitorAsync();
     }
 

@@ -40,12 +40,11 @@ public sealed class MonitorRecoveryPlan
     private const long MaxClockLagMs = 30L * 86_400_000;
 
     private readonly MonitorState _saved;
-    private readonly RecoveredMaps? _osdMaps;
 
     private MonitorRecoveryPlan(MonitorState saved, RecoveredMaps? osdMaps, bool isDivergent)
     {
         _saved = saved;
-        _osdMaps = osdMaps;
+        OsdMaps = osdMaps;
         IsDivergent = isDivergent;
     }
 
@@ -57,8 +56,11 @@ public sealed class MonitorRecoveryPlan
     /// </summary>
     public bool IsClockLost => _saved.Map is null || IsDivergent;
 
+    /// <summary>The maps of an OSD that the recovery continues from, or null if the saved state is newer.</summary>
+    public RecoveredMaps? OsdMaps { get; }
+
     /// <summary>The map to continue from.</summary>
-    public OsdMap Map => _osdMaps?.Newest ?? _saved.Map!;
+    public OsdMap Map => OsdMaps?.Newest ?? _saved.Map!;
 
     /// <summary>
     /// The clients that stored a secret after the state was saved, and the services whose key it lacks.
@@ -242,17 +244,17 @@ public sealed class MonitorRecoveryPlan
     private MapHistory BuildHistory()
     {
         // Without maps from the OSDs, the recovery continues from the saved state alone.
-        if (_osdMaps is null)
+        if (OsdMaps is null)
         {
             return _saved.History;
         }
 
-        if (CanExtendSavedHistory(_osdMaps.Oldest.Epoch))
+        if (CanExtendSavedHistory(OsdMaps.Oldest.Epoch))
         {
-            return AppendNewerMaps(_saved.History, _saved.Map!, _osdMaps);
+            return AppendNewerMaps(_saved.History, _saved.Map!, OsdMaps);
         }
 
-        return AppendNewerMaps(MapHistory.Create(_osdMaps.Oldest), _osdMaps.Oldest, _osdMaps);
+        return AppendNewerMaps(MapHistory.Create(OsdMaps.Oldest), OsdMaps.Oldest, OsdMaps);
     }
 
     /// <summary>
@@ -287,7 +289,7 @@ public sealed class MonitorRecoveryPlan
     private MapDigestHistory BuildDigests()
     {
         MapDigestHistory digests = IsDivergent ? MapDigestHistory.None : _saved.Digests;
-        ImmutableArray<OsdMap> maps = _osdMaps?.Maps ?? [Map];
+        ImmutableArray<OsdMap> maps = OsdMaps?.Maps ?? [Map];
         foreach (OsdMap map in maps)
         {
             digests = digests.WithMap(map);

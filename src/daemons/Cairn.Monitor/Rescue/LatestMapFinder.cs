@@ -5,6 +5,7 @@ using Cairn.Hosting;
 using Cairn.Hosting.Options;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.History;
 using Cairn.Messaging;
@@ -28,16 +29,29 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
 {
     private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly SortedDictionary<string, MapVersion> _found = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, FoundMap> _found = new(StringComparer.Ordinal);
+
+    /// <summary>One map for each <see cref="AccessSummary.Digest"/> that was found.</summary>
+    private readonly Dictionary<string, OsdMap> _mapsByAccess = [];
 
     /// <summary>The newest maps found, or null if there are none.</summary>
     public RecoveredMaps? Newest { get; private set; }
 
+    /// <summary>The key of the OSD that has offered <see cref="Newest"/>, or null if they come from a file or a store.</summary>
+    public Credential? KeyOfNewest { get; private set; }
+
     /// <summary>The newest map of each OSD that was reached.</summary>
-    public IEnumerable<(string Where, MapVersion Map)> Found => _found.Select(static f => (f.Key, f.Value));
+    public IEnumerable<(string Where, MapVersion Map)> Found => _found.Select(static f => (f.Key, f.Value.Version));
 
     /// <summary>The errors for OSDs on this host that could neither be queried nor have their stores read.</summary>
     public List<string> Failures { get; } = [];
+
+    /// <summary>Returns the sources that were reached, grouped by what their maps say about who is trusted.</summary>
+    public MapWitness[] GetWitnesses()
+    {
+        var groups = _found.GroupBy(static found => found.Value.AccessDigest, static found => found.Key);
+        return [.. groups.Select(sources => new MapWitness([.. sources], _mapsByAccess[sources.Key]))];
+    }
 
     /// <summary>Returns the OSDs in a map that were not reached.</summary>
     public IEnumerable<string> GetUnreachableOsds(OsdMap map) =>
@@ -51,7 +65,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             await QueryOsdsAsync(GetAdminEndpoints(map), cancellationToken);
 
             OsdMap? newest = Newest?.Newest;
-            if (newest is null || newest.Epoch <= map.Epoch)
+            if (newest is null || newest.Epoch < map.Epoch || newest.Version == map.Version)
             {
                 return;
             }
@@ -61,40 +75,36 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     }
 
     /// <summary>
-    /// Asks running OSDs for their newest epochs, and fetches the maps only from an OSD that is ahead of all others so
-    /// far.
+    /// Asks running OSDs for their newest epochs. It fetches the maps only from an OSD that is ahead of all others so
+    /// far, or that disagrees with all of them on who is trusted.
     /// </summary>
     public async Task QueryOsdsAsync(IEnumerable<OsdAdminEndpoint> osds, CancellationToken cancellationToken)
     {
-        OsdAdminEndpoint[] targets = [.. osds.Where(osd => NeedsQuery(osd.Name))];
-        GetNewestMapReply?[] replies = await Task.WhenAll(
-            targets.Select(osd => TryGetNewestMapIdAsync(osd.Address, cancellationToken))
-        );
+        IEnumerable<OsdAdminEndpoint> targets = osds.Where(osd => NeedsQuery(osd.Name));
+        OsdAnswer?[] answers = await Task.WhenAll(targets.Select(osd => TryAskAsync(osd.Address, cancellationToken)));
 
         // The newest OSD comes first, so that the maps are normally fetched only once.
-        IEnumerable<(OsdAdminEndpoint Osd, GetNewestMapReply? Reply)> repliesByOsd = targets.Zip(replies);
-        var newestFirst = repliesByOsd.OrderByDescending(static pair => pair.Reply?.Epoch);
-        foreach ((OsdAdminEndpoint osd, GetNewestMapReply? reply) in newestFirst)
+        foreach (OsdAnswer answer in answers.OfType<OsdAnswer>().OrderByDescending(static a => a.Reply.Epoch))
         {
-            if (reply is null)
+            // The name comes from the certificate, because a forged map can give any OSD the address of its forger.
+            string name = answer.Key.Name.ToString();
+            if (!NeedsQuery(name))
             {
                 continue;
             }
 
-            // This is the best set of maps so far, which AddMaps below may replace. Its own Newest is its last map.
-            RecoveredMaps? fetchedMaps = Newest;
-            uint newestFetchedEpoch = fetchedMaps?.Newest.Epoch.Value ?? 0;
-            if (reply.Epoch <= newestFetchedEpoch)
+            GetNewestMapReply reply = answer.Reply;
+            bool isNewer = Newest is null || reply.Epoch > Newest.Newest.Epoch.Value;
+            if (!isNewer && _mapsByAccess.ContainsKey(reply.AccessDigest))
             {
-                // This OSD has nothing newer, so only the version of its map is recorded.
-                _found[osd.Name] = new MapVersion(new Epoch(reply.Epoch), reply.Digest);
+                _found[name] = new FoundMap(new MapVersion(new Epoch(reply.Epoch), reply.Digest), reply.AccessDigest);
                 continue;
             }
 
-            MapUpdate? maps = await TryGetKnownMapsAsync(osd.Address, cancellationToken);
+            MapUpdate? maps = await TryGetKnownMapsAsync(answer, cancellationToken);
             if (maps is not null)
             {
-                AddMaps(osd.Name, maps);
+                AddMaps(name, maps, answer.Key);
             }
         }
     }
@@ -138,7 +148,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     {
         try
         {
-            AddMaps(name, MapUpdate.Parser.ParseFrom(file));
+            AddMaps(name, MapUpdate.Parser.ParseFrom(file), key: null);
         }
         catch (Exception e) when (IsInvalidMapData(e))
         {
@@ -191,7 +201,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         AddMaps(osd, maps);
     }
 
-    private void AddMaps(string name, MapUpdate update)
+    private void AddMaps(string name, MapUpdate update, Credential? key)
     {
         MapCollector maps = new();
         OsdMap? newest = MapUpdateApplier.Apply(null, update, maps);
@@ -203,10 +213,13 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             );
         }
 
-        _found[name] = newest.Version;
+        string accessDigest = new AccessSummary(newest).Digest;
+        _mapsByAccess.TryAdd(accessDigest, newest);
+        _found[name] = new FoundMap(newest.Version, accessDigest);
         if (Newest is null || newest.Epoch > Newest.Newest.Epoch)
         {
             Newest = new RecoveredMaps(name, [.. maps.All]);
+            KeyOfNewest = key;
         }
     }
 
@@ -222,16 +235,31 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         }
     }
 
-    private Task<GetNewestMapReply?> TryGetNewestMapIdAsync(HostPort address, CancellationToken cancellationToken) =>
-        TryCallAsync(
+    /// <returns>The answer of the OSD at an address, or null if none has responded.</returns>
+    private async Task<OsdAnswer?> TryAskAsync(HostPort address, CancellationToken cancellationToken)
+    {
+        Credential key = default;
+
+        bool Accept(Credential peer)
+        {
+            key = peer;
+            return peer.Name.Type == EntityType.Osd;
+        }
+
+        GetNewestMapRequest request = new() { IdOnly = true, WithAccessDigest = true };
+        GetNewestMapReply? reply = await TryCallAsync(
             address,
-            static (osd, options) => osd.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, options),
+            Accept,
+            (osd, options) => osd.GetNewestMapAsync(request, options),
             cancellationToken
         );
+        return reply is null ? null : new OsdAnswer(address, key, reply);
+    }
 
-    private Task<MapUpdate?> TryGetKnownMapsAsync(HostPort address, CancellationToken cancellationToken) =>
+    private Task<MapUpdate?> TryGetKnownMapsAsync(OsdAnswer answer, CancellationToken cancellationToken) =>
         TryCallAsync(
-            address,
+            answer.Address,
+            peer => peer == answer.Key,
             static (osd, options) => osd.GetKnownMapsAsync(new GetKnownMapsRequest(), options),
             cancellationToken
         );
@@ -240,12 +268,13 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     /// <returns>The reply, or null if the OSD did not respond.</returns>
     private async Task<T?> TryCallAsync<T>(
         HostPort address,
+        Func<Credential, bool> accept,
         Func<OsdAdmin.OsdAdminClient, CallOptions, AsyncUnaryCall<T>> call,
         CancellationToken cancellationToken
     )
         where T : class
     {
-        using GrpcChannel channel = GrpcChannelFactory.Create(address, identity, EntityType.Osd);
+        using GrpcChannel channel = GrpcChannelFactory.Create(address, identity, accept);
         try
         {
             CallOptions options = new(
@@ -259,6 +288,11 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             return null;
         }
     }
+
+    private sealed record FoundMap(MapVersion Version, string AccessDigest);
+
+    /// <param name="Key">The credential with which the OSD has authenticated.</param>
+    private sealed record OsdAnswer(HostPort Address, Credential Key, GetNewestMapReply Reply);
 
     private sealed class MapCollector : IMapSink
     {

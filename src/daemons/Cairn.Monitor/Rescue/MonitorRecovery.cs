@@ -300,12 +300,69 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         MonitorRecoveryPlan plan = ChoosePlan(saved, mapFinder);
         await RequireOtherMonitorsStoppedAsync(identity, plan.Map, cancellationToken);
         PrintSearchResults(plan, mapFinder);
+        if (plan.OsdMaps is not null)
+        {
+            RequireValidKey(plan.OsdMaps, saved, mapFinder);
+            RequireAgreementOnAccess(plan.OsdMaps, saved, mapFinder);
+        }
+
         return plan;
     }
 
+    /// <summary>Refuses the maps of an OSD whose key has been revoked according to any source.</summary>
+    private static void RequireValidKey(RecoveredMaps offered, MonitorState saved, LatestMapFinder mapFinder)
+    {
+        if (mapFinder.KeyOfNewest is not { } key)
+        {
+            return;
+        }
+
+        string? revoker = RecoveredAccessChecker.FindRevoker(saved.Map, mapFinder.GetWitnesses(), isKeyRevoked: map =>
+            key.GetRevocationReason(map) is not null
+        );
+        if (revoker is null)
+        {
+            return;
+        }
+
+        throw new MonitorStartupException(
+            ErrorCode.CertificateRejected,
+            $"{offered.Source} offers the newest map, but its key has been revoked according to {revoker}. "
+                + $"Nothing was changed; pass --skip {offered.Source}, or else skip the OSDs that are wrong about it"
+        );
+    }
+
+    /// <summary>Refuses a map that differs from the other sources in who is trusted, unless that has been confirmed.</summary>
+    private void RequireAgreementOnAccess(RecoveredMaps offered, MonitorState saved, LatestMapFinder mapFinder)
+    {
+        List<string> differences = RecoveredAccessChecker.DescribeDifferences(
+            offered,
+            saved.Map,
+            mapFinder.GetWitnesses()
+        );
+        foreach (string line in differences)
+        {
+            output.WriteLine(line);
+        }
+
+        // The confirmation names the digest, so that the OSD cannot offer another map once its first has been reviewed.
+        string digest = new AccessSummary(offered.Newest).Digest;
+        if (differences.Count == 0 || sources.ConfirmedAccess == digest)
+        {
+            return;
+        }
+
+        throw new MonitorStartupException(
+            ErrorCode.ConfirmationRequired,
+            $"the newest map, from {offered.Source}, has changes to rights or keys that not all other sources have. "
+                + $"Nothing was changed; if you recognize all of the changes above, pass --confirm-access {digest}. "
+                + $"Otherwise the map may be forged, so leave out {offered.Source}, for an OSD with --skip"
+        );
+    }
+
     /// <summary>
-    /// Searches the files and OSDs from the command line, then this host's OSDs, and finally all OSDs in the newest
-    /// map.
+    /// Searches the files and OSDs from the command line, then this host's OSDs, and finally all OSDs in the saved map
+    /// and in the newest one.
     /// </summary>
     private async Task SearchForMapsAsync(
         LatestMapFinder mapFinder,
@@ -322,20 +379,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         await mapFinder.QueryOsdsAsync(sources.Osds.Select(ParseOsdOption), cancellationToken);
         await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
 
-        RecoveredMaps? foundMaps = mapFinder.Newest;
-        OsdMap? newestMap = ChooseNewerMap(foundMaps?.Newest, saved);
-        await mapFinder.QueryOsdsInMapAsync(newestMap, cancellationToken);
-    }
-
-    /// <summary>Returns the newer of the found map and the saved one, or null if neither exists.</summary>
-    private static OsdMap? ChooseNewerMap(OsdMap? found, MonitorState saved)
-    {
-        if (found is null || found.Epoch < saved.Epoch)
-        {
-            return saved.Map;
-        }
-
-        return found;
+        // The search starts from the saved map even if it is older, because a forged map can hide the other OSDs.
+        await mapFinder.QueryOsdsInMapAsync(saved.Map ?? mapFinder.Newest?.Newest, cancellationToken);
     }
 
     private static OsdAdminEndpoint ParseOsdOption(string value)

@@ -49,7 +49,22 @@ internal static class MonitorRecoveryCommands
             + "Encrypted OSDs may then be unable to start again, and S3 keys and backup targets may be unusable.",
     };
 
-    private static readonly Option[] CommonOptions = [Osds, Maps, Skipped, WithoutOsds, RecoveryKeys, AllowLostSecrets];
+    private static readonly Option<string?> ConfirmAccess = new("--confirm-access")
+    {
+        Description =
+            "Accept the changes to rights and keys that an earlier attempt has listed, by the digest that it has printed.",
+    };
+
+    private static readonly Option[] CommonOptions =
+    [
+        Osds,
+        Maps,
+        Skipped,
+        WithoutOsds,
+        RecoveryKeys,
+        AllowLostSecrets,
+        ConfirmAccess,
+    ];
 
     /// <summary>Creates the commands that recover a lost quorum: restore, promote and rebuild.</summary>
     /// <param name="load">Loads the configuration that a command line specifies.</param>
@@ -72,6 +87,7 @@ internal static class MonitorRecoveryCommands
         {
             RecoveryKeys = [.. keyFiles.Select(KernelPath.ResolveParents).Select(RecoveryKey.Read)],
             AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
+            ConfirmedAccess = parsed.GetValue(ConfirmAccess),
         };
     }
 
@@ -174,4 +190,7 @@ internal sealed record RecoverySources(string[] Osds, string[] Files, HashSet<st
 
     /// <summary>Whether to continue although some secrets cannot be unsealed.</summary>
     public bool AllowLostSecrets { get; init; }
+
+    /// <summary>The digest of the rights and keys that the administrator has reviewed, or null.</summary>
+    public string? ConfirmedAccess { get; init; }
 }

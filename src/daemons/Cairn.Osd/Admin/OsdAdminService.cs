@@ -6,6 +6,7 @@ using Cairn.Hosting;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Auth;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
@@ -48,6 +49,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             Epoch = map.Epoch.Value,
             Digest = map.Digest,
             Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
+            AccessDigest = request.WithAccessDigest ? new AccessSummary(map).Digest : "",
         };
         return Task.FromResult(reply);
     }

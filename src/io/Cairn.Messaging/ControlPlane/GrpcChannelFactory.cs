@@ -39,9 +39,19 @@ public static class GrpcChannelFactory
         EntityIdentity identity,
         EntityType peerType,
         TimeSpan? connectTimeout = null
+    ) => Create(address, identity, peer => peer.Name.Type == peerType, connectTimeout);
+
+    /// <summary>Creates a channel on which both sides authenticate, to a daemon that the caller chooses.</summary>
+    /// <param name="address">The daemon's address.</param>
+    /// <param name="accept">Called for each connection, with the peer's verified credential.</param>
+    public static GrpcChannel Create(
+        HostPort address,
+        EntityIdentity identity,
+        Func<Credential, bool> accept,
+        TimeSpan? connectTimeout = null
     )
     {
-        bool IsAcceptable(Credential peer) => peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null;
+        bool IsAcceptable(Credential peer) => identity.GetRefusalReason(peer) is null && accept(peer);
 
         SslClientAuthenticationOptions tls = PeerTls.CreateClientOptions(identity.CreatePeerValidator(IsAcceptable));
 
