@@ -73,6 +73,13 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
     {
         BucketRecord bucket = await PlantAsync();
         await PlantIdentitiesAsync();
+
+        // A forged transfer from the owner would keep her out of her own bucket.
+        bucket = await _store.Catalog.UpdateBucketAsync(
+            bucket,
+            static record => record.FormerOwners.Add("alice"),
+            default
+        );
         await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
         await Assert.ThrowsAnyAsync<CairnException>(() => _store.Catalog.ConfigureAsync(static _ => { }, default));
 

@@ -231,6 +231,9 @@ public sealed class S3Admin
                     record.CreatedMs = store.NowMs;
                 }
 
+                // Only a forged record has a transfer from its own owner, whose requests would be refused.
+                record.FormerOwners.Remove(record.Owner);
+
                 record.LockoutId = lockoutId;
                 if (reset)
                 {
