@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Maps;
@@ -67,7 +68,7 @@ public sealed class MonitorRescueTests
         await using ForgingOsd thief = new(cluster, forged.AsSuccessorOf(genuine));
         await thief.StartAsync();
         string[] rebuild = ["rebuild", "--osd", thief.Address];
-        string genuineDigest = new AccessSummary(genuine).Digest;
+        string genuineDigest = new AccessSummary(genuine, SHA256.HashData).Digest;
 
         // The helper passes the genuine map in a file, which stands for an honest OSD.
         await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RecoverMonitorAsync(rebuild));
@@ -75,7 +76,7 @@ public sealed class MonitorRescueTests
         await Assert.ThrowsAsync<InvalidOperationException>(() =>
             cluster.RunMonitorToolAsync([.. rebuild, genuineDigest])
         );
-        await cluster.RunMonitorToolAsync([.. rebuild, new AccessSummary(forged).Digest]);
+        await cluster.RunMonitorToolAsync([.. rebuild, new AccessSummary(forged, SHA256.HashData).Digest]);
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Security.Cryptography;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
@@ -58,7 +59,7 @@ public sealed class ForgingOsd : IAsyncDisposable
             {
                 Epoch = forged.Epoch.Value,
                 Digest = forged.Digest,
-                AccessDigest = new AccessSummary(forged).Digest,
+                AccessDigest = new AccessSummary(forged, SHA256.HashData).Digest,
             };
             return Task.FromResult(reply);
         }

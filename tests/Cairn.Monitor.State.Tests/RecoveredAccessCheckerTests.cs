@@ -1,5 +1,7 @@
+using System.Security.Cryptography;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Rescue;
 using Google.Protobuf;
@@ -35,9 +37,25 @@ public sealed class RecoveredAccessCheckerTests
         ),
         ["adds connection mode"] = Genuine.WithEncryption(static policy => policy.Mode = ConnectionMode.Crc),
         ["adds new OSDs are encrypted"] = Genuine.WithEncryption(static policy => policy.EncryptNewOsds = true),
-        ["adds approved records"] = Genuine.WithEncryption(static policy =>
+        ["adds last lockout of service.s3"] = Genuine.WithEncryption(static policy =>
             policy.Catalogs["service.s3"] = new CatalogTrust()
         ),
+        ["adds approved target"] = Genuine.WithEncryption(static policy =>
+            policy.Catalogs["b"] = new() { Targets = { ByteString.Empty } }
+        ),
+        ["adds approved policy"] = Genuine.WithEncryption(static policy =>
+            policy.Catalogs["b"] = new() { Policies = { ByteString.Empty } }
+        ),
+        ["adds encrypted OSD"] = Genuine.WithEncryption(static policy => policy.EncryptedOsds.Add(1)),
+        ["adds owner of secrets"] = Genuine.WithEncryption(static policy => policy.SecretOwners["client.app"] = 1),
+        ["adds required feature level"] = Change(static list => list with { RequiredOsdLevel = 999 }),
+        ["adds blocklist entry"] = Genuine with { Blocklist = Genuine.Blocklist.Add("client.app", 1) },
+        ["adds name of pool 1: other"] = Genuine with
+        {
+            Pools = Genuine.Pools.SetItem(1, Genuine.Pools[1] with { Name = "other" }),
+        },
+        ["adds read-write publication"] = Publish(new Publication { Entity = "client.host2" }),
+        ["is 2000000 epochs ahead"] = Genuine with { Epoch = new Epoch(Genuine.Epoch.Value + 2_000_000) },
         [@"adds mon capability of client.a: \x1b[2K"] = Grant("client.a", new("\e[2K", "")),
     };
 
@@ -48,55 +66,64 @@ public sealed class RecoveredAccessCheckerTests
     public void One_honest_OSD_reveals_a_forgery_that_all_others_support(string difference)
     {
         OsdMap forged = Forgeries[difference];
-        MapWitness[] witnesses = [new(["osd.0", "osd.1", "osd.2"], forged), new(["osd.3"], Genuine)];
+        RecoveredAccessChecker checker = CreateChecker(
+            saved: null,
+            [new("osd.0", forged), new("osd.1", forged), new("osd.2", Genuine)]
+        );
 
-        List<string> lines = RecoveredAccessChecker.DescribeDifferences(Offer(forged), saved: null, witnesses);
+        List<string> lines = checker.FindUnconfirmedDifferences(forged, confirmedDigest: null);
 
-        Assert.Equal("compared with osd.3, the map of osd.0", lines[0]);
+        Assert.StartsWith("compared with osd.2 (", lines[0], StringComparison.Ordinal);
         Assert.Contains(lines, line => line.StartsWith($"  {difference}", StringComparison.Ordinal));
+        Assert.Equal("the newest map agrees with osd.0, osd.1", lines[^1]);
     }
 
     [Fact]
     public void An_OSD_that_has_missed_only_other_changes_does_not_object()
     {
         OsdMap newer = (Genuine with { Flags = OsdMapFlags.NoOut }).AsSuccessorOf(Genuine);
-        MapWitness[] witnesses = [new(["osd.0"], newer), new(["osd.1"], Genuine)];
+        RecoveredAccessChecker checker = CreateChecker(Genuine, [new("osd.0", newer), new("osd.1", Genuine)]);
 
-        Assert.Empty(RecoveredAccessChecker.DescribeDifferences(Offer(newer), Genuine, witnesses));
+        Assert.Empty(checker.FindUnconfirmedDifferences(newer, confirmedDigest: null));
     }
 
     [Theory]
     [InlineData("osd.0", true)]
     [InlineData("osd.0 osd.1", true)]
-    [InlineData("osd.0 osd.1 osd.77 file", true)]
+    [InlineData("osd.0 osd.1 osd.1 osd.77 file", true)]
     [InlineData("osd.0 osd.1 osd.2", false)]
     public void The_saved_state_objects_unless_most_of_its_OSDs_have_responded(string sources, bool objects)
     {
         OsdMap changed = Grant("client.new", new("allow *", ""));
-        MapWitness[] witnesses = [new([.. sources.Split(' ')], changed)];
+        MapWitness[] witnesses = [.. sources.Split(' ').Select(name => new MapWitness(name, changed))];
 
-        List<string> lines = RecoveredAccessChecker.DescribeDifferences(Offer(changed), Genuine, witnesses);
+        List<string> lines = CreateChecker(Genuine, witnesses)
+            .FindUnconfirmedDifferences(changed, confirmedDigest: null);
 
-        Assert.Equal(objects, lines.Contains("compared with the saved state, the map of osd.0"));
+        Assert.Equal(objects, lines.Count > 0);
     }
 
     [Fact]
     public void A_key_counts_as_revoked_if_any_source_says_so()
     {
-        static bool IsRevoked(OsdMap map) => map.Revocations.IsRevoked("client.old", generation: 1);
+        OsdMap revoking = Change(static list => list with { Generations = list.Generations.Add("osd.0", 5) });
+        MapWitness thief = new("osd.0", Genuine, Key: (Generation: 4, KeyId: 1));
+        MapWitness owner = new("osd.0", revoking, Key: (Generation: 5, KeyId: 2));
+        const string Refusal = "osd.0 has answered with a key that is revoked according to";
 
-        OsdMap forged = Change(static _ => RevocationList.Empty);
-        MapWitness thief = new(["osd.0"], forged);
-        MapWitness honest = new(["osd.1"], Genuine);
-
-        Assert.Null(RecoveredAccessChecker.FindRevoker(saved: null, [thief], IsRevoked));
-        Assert.Equal("osd.1", RecoveredAccessChecker.FindRevoker(saved: null, [thief, honest], IsRevoked));
-        Assert.Equal("the saved state", RecoveredAccessChecker.FindRevoker(Genuine, [thief], IsRevoked));
+        Assert.Empty(CreateChecker(revoking, [owner]).FindRevokedKeys());
+        Assert.Equal([$"{Refusal} the saved state"], CreateChecker(revoking, [thief]).FindRevokedKeys());
+        Assert.Equal([$"{Refusal} osd.0"], CreateChecker(saved: null, [thief, owner]).FindRevokedKeys());
     }
+
+    private static RecoveredAccessChecker CreateChecker(OsdMap? saved, MapWitness[] witnesses) =>
+        new(saved, witnesses, SHA256.HashData);
 
     private static OsdMap CreateGenuineMap()
     {
-        OsdMap map = World.WithOsds(4).Map;
+        World world = World.WithOsds(4);
+        world.CreatePool("vms");
+        OsdMap map = world.Map;
         RevocationList revocations = map.Revocations with
         {
             Generations = map.Revocations.Generations.Add("client.old", 5),
@@ -117,5 +144,10 @@ public sealed class RecoveredAccessCheckerTests
             Revocations = change(Genuine.Revocations),
         };
 
-    private static RecoveredMaps Offer(OsdMap map) => new("osd.0", [map]);
+    private static OsdMap Publish(Publication publication)
+    {
+        NamespaceId id = new(1, "volume:1");
+        NamespaceState volume = new(id) { Publications = [publication] };
+        return Genuine with { Namespaces = Genuine.Namespaces.Add(id, volume) };
+    }
 }

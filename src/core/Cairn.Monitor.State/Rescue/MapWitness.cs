@@ -1,10 +1,13 @@
-using System.Collections.Immutable;
 using Cairn.Maps;
-using Cairn.Maps.Auth;
 
 namespace Cairn.Monitor.State.Rescue;
 
-/// <summary>The sources of a monitor recovery whose newest maps have the same <see cref="AccessSummary"/>.</summary>
-/// <param name="Sources">Their names, such as "osd.3".</param>
-/// <param name="Map">The map of one of them.</param>
-public sealed record MapWitness(ImmutableArray<string> Sources, OsdMap Map);
+/// <summary>A source of a monitor recovery, with its newest map.</summary>
+/// <param name="Name">The name of an OSD, such as "osd.3", or the path of a file.</param>
+/// <param name="Map">Witnesses with the same map should share one instance, which is then examined only once.</param>
+/// <param name="Key">The key with which a running OSD has authenticated, or null for a store or a file.</param>
+public sealed record MapWitness(string Name, OsdMap Map, (uint Generation, ulong KeyId)? Key = null)
+{
+    public bool IsRevokedBy(OsdMap map) =>
+        Key is { } key && map.Revocations.GetRevocationMessage(Name, key.Generation, key.KeyId, map.Epoch) is not null;
+}

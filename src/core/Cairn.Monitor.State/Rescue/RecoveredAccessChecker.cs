@@ -5,70 +5,138 @@ namespace Cairn.Monitor.State.Rescue;
 
 /// <summary>
 /// Decides whether a monitor recovery can believe the map of an OSD. The thief of an OSD's key can offer any map, but
-/// cannot change those of the other OSDs. The map is therefore believed only if all sources agree on who is trusted, so
-/// one honest source is enough, however many keys the thief has.
+/// cannot change those of the other OSDs. The map is therefore believed only if all sources agree on rights and keys.
+/// One honest and current source then reveals a forgery, however many keys the thief has.
 /// </summary>
-public static class RecoveredAccessChecker
+/// <param name="saved">The map of the saved state, or null if there is none.</param>
+/// <param name="witnesses">All OSDs that were reached, and all files with their maps.</param>
+/// <param name="sha256">See <see cref="AccessSummary"/>.</param>
+public sealed class RecoveredAccessChecker(
+    OsdMap? saved,
+    IReadOnlyList<MapWitness> witnesses,
+    Func<byte[], byte[]> sha256
+)
 {
-    /// <summary>The name under which the saved state appears as a source.</summary>
-    public const string SavedState = "the saved state";
+    private const string SavedState = "the saved state";
 
-    /// <summary>Returns the source that has revoked the key with which the map was offered, or null.</summary>
-    /// <param name="isKeyRevoked">Whether a map revokes that key.</param>
-    public static string? FindRevoker(
-        OsdMap? saved,
-        IReadOnlyList<MapWitness> witnesses,
-        Func<OsdMap, bool> isKeyRevoked
-    )
+    /// <summary>
+    /// A map that is further ahead of another source needs a confirmation, because a forger could use up the epochs, and
+    /// with them the generations that revocations need.
+    /// </summary>
+    private const uint MaxEpochLead = 1_000_000;
+
+    /// <summary>Returns a line for each OSD that has answered with a key that any source has revoked.</summary>
+    public List<string> FindRevokedKeys()
     {
-        if (saved is not null && isKeyRevoked(saved))
-        {
-            return SavedState;
-        }
-
-        MapWitness? revoker = witnesses.FirstOrDefault(witness => isKeyRevoked(witness.Map));
-        return revoker is null ? null : string.Join(", ", revoker.Sources);
-    }
-
-    /// <summary>Describes how the offered map differs from the other sources in who is trusted.</summary>
-    /// <param name="saved">The map of the saved state, or null if there is none.</param>
-    /// <param name="witnesses">All OSDs that were reached, and all files with their maps.</param>
-    /// <returns>The lines to show to the administrator, or none if the sources agree.</returns>
-    public static List<string> DescribeDifferences(
-        RecoveredMaps offered,
-        OsdMap? saved,
-        IReadOnlyList<MapWitness> witnesses
-    )
-    {
-        // The saved state is often outdated, so it counts only if there may be no honest OSD among the witnesses.
-        if (saved is not null && !HaveMostOsdsResponded(saved, witnesses))
-        {
-            witnesses = [.. witnesses, new MapWitness([SavedState], saved)];
-        }
-
-        AccessSummary offeredAccess = new(offered.Newest);
+        List<SourceGroup> groups = GroupSources(includesSavedState: saved is not null);
         List<string> lines = [];
         foreach (MapWitness witness in witnesses)
         {
-            AccessSummary access = new(witness.Map);
-            if (access.Digest == offeredAccess.Digest)
+            string[] revokers =
+            [
+                .. groups.Where(group => witness.IsRevokedBy(group.Map)).Select(static group => group.Names),
+            ];
+            if (revokers.Length > 0)
             {
-                continue;
+                lines.Add(
+                    $"{witness.Name} has answered with a key that is revoked according to {string.Join(", ", revokers)}"
+                );
             }
-
-            lines.Add($"compared with {string.Join(", ", witness.Sources)}, the map of {offered.Source}");
-            lines.AddRange(access.Lines.Except(offeredAccess.Lines).Select(static line => $"  lacks {line}"));
-            lines.AddRange(offeredAccess.Lines.Except(access.Lines).Select(static line => $"  adds {line}"));
         }
 
         return lines;
     }
 
-    private static bool HaveMostOsdsResponded(OsdMap saved, IReadOnlyList<MapWitness> witnesses)
+    /// <summary>Describes how the sources differ from the offered map in rights and keys.</summary>
+    /// <param name="confirmedDigest">
+    /// The <see cref="AccessSummary.Digest"/> that the administrator has reviewed, or null. It keeps an OSD from offering
+    /// other rights after the review.
+    /// </param>
+    /// <returns>The lines to show to the administrator, or none if the recovery can proceed.</returns>
+    public List<string> FindUnconfirmedDifferences(OsdMap offered, string? confirmedDigest)
     {
-        HashSet<string> responded = [.. witnesses.SelectMany(static witness => witness.Sources)];
-        IEnumerable<int> ids = Enumerable.Range(0, saved.Osds.Length);
-        string[] osds = [.. ids.Where(id => saved.Osds[id] is { Destroyed: false }).Select(static id => $"osd.{id}")];
-        return 2 * osds.Count(responded.Contains) > osds.Length;
+        AccessSummary offeredAccess = new(offered, sha256);
+        if (offeredAccess.Digest == confirmedDigest)
+        {
+            return [];
+        }
+
+        // The saved state is often outdated, so it counts only if there may be no honest OSD among the witnesses.
+        bool needsSavedState = saved is not null && !HaveMostOsdsResponded(saved);
+        List<string> agreeing = [];
+        List<string> lines = [];
+        foreach (SourceGroup group in GroupSources(needsSavedState))
+        {
+            List<string> differences = DescribeDifferences(group.Map, offered, offeredAccess);
+            if (differences.Count == 0)
+            {
+                agreeing.Add(group.Names);
+                continue;
+            }
+
+            lines.Add($"compared with {group.Names} (epoch {group.Map.Epoch}), the newest map (epoch {offered.Epoch})");
+            lines.AddRange(differences);
+        }
+
+        if (lines.Count > 0)
+        {
+            lines.Add($"the newest map agrees with {string.Join(", ", agreeing)}");
+        }
+
+        return lines;
     }
+
+    private List<string> DescribeDifferences(OsdMap known, OsdMap offered, AccessSummary offeredAccess)
+    {
+        AccessSummary knownAccess = new(known, sha256);
+        List<string> lines = [];
+        lines.AddRange(knownAccess.Lines.Except(offeredAccess.Lines).Select(static line => $"  lacks {line}"));
+        lines.AddRange(offeredAccess.Lines.Except(knownAccess.Lines).Select(static line => $"  adds {line}"));
+
+        long lead = (long)offered.Epoch.Value - known.Epoch.Value;
+        if (lead > MaxEpochLead)
+        {
+            lines.Add($"  is {lead} epochs ahead");
+        }
+
+        return lines;
+    }
+
+    private List<SourceGroup> GroupSources(bool includesSavedState)
+    {
+        List<SourceGroup> groups = [];
+        if (includesSavedState)
+        {
+            groups.Add(new SourceGroup(SavedState, saved!));
+        }
+
+        IEqualityComparer<OsdMap> sameInstance = ReferenceEqualityComparer.Instance;
+        foreach (IGrouping<OsdMap, MapWitness> group in witnesses.GroupBy(static witness => witness.Map, sameInstance))
+        {
+            string names = string.Join(", ", group.Select(static witness => witness.Name));
+            groups.Add(new SourceGroup(names, group.Key));
+        }
+
+        return groups;
+    }
+
+    private bool HaveMostOsdsResponded(OsdMap map)
+    {
+        HashSet<string> responded = [.. witnesses.Select(static witness => witness.Name)];
+        int expectedCount = 0;
+        int respondedCount = 0;
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id] is { Destroyed: false })
+            {
+                expectedCount++;
+                respondedCount += responded.Contains($"osd.{id}") ? 1 : 0;
+            }
+        }
+
+        return 2 * respondedCount > expectedCount;
+    }
+
+    /// <summary>The sources that have the same map.</summary>
+    private sealed record SourceGroup(string Names, OsdMap Map);
 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Security.Cryptography;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting;
@@ -21,91 +22,76 @@ using Grpc.Net.Client;
 namespace Cairn.Monitor.Rescue;
 
 /// <summary>
-/// Finds the newest map that any OSD has. It queries the running OSDs at the addresses in the newest map known so far,
-/// and also reads the stores of this host's stopped OSDs.
+/// Finds the newest map that any OSD has, and what the other OSDs have. It queries the running OSDs at the addresses in
+/// all maps that it finds, because a forged map can hide some. It also reads the stores of this host's stopped OSDs.
 /// </summary>
 /// <param name="skipped">The names of OSDs to ignore.</param>
 internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identity, IReadOnlySet<string> skipped)
 {
     private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly SortedDictionary<string, FoundMap> _found = new(StringComparer.Ordinal);
+    private readonly List<MapWitness> _witnesses = [];
+    private readonly HashSet<string> _foundNames = [];
+    private readonly HashSet<HostPort> _askedAddresses = [];
 
-    /// <summary>One map for each <see cref="AccessSummary.Digest"/> that was found.</summary>
-    private readonly Dictionary<string, OsdMap> _mapsByAccess = [];
+    /// <summary>The distinct maps that were found. Their own digests alone would not withstand a forger.</summary>
+    private readonly Dictionary<(MapVersion Version, string AccessDigest), OsdMap> _maps = [];
+
+    /// <summary>The maps whose OSDs have not been queried yet.</summary>
+    private readonly Queue<OsdMap> _unsearchedMaps = [];
+
+    /// <summary>The keys that have supplied addresses. Each does so once, so that a forger cannot prolong the search.</summary>
+    private readonly HashSet<Credential> _searchedKeys = [];
 
     /// <summary>The newest maps found, or null if there are none.</summary>
     public RecoveredMaps? Newest { get; private set; }
 
-    /// <summary>The key of the OSD that has offered <see cref="Newest"/>, or null if they come from a file or a store.</summary>
-    public Credential? KeyOfNewest { get; private set; }
+    /// <summary>Each source that was reached, in the order of their names.</summary>
+    public MapWitness[] Witnesses => [.. _witnesses.OrderBy(static witness => witness.Name, StringComparer.Ordinal)];
 
     /// <summary>The newest map of each OSD that was reached.</summary>
-    public IEnumerable<(string Where, MapVersion Map)> Found => _found.Select(static f => (f.Key, f.Value.Version));
+    public IEnumerable<(string Where, MapVersion Map)> Found => Witnesses.Select(static w => (w.Name, w.Map.Version));
 
     /// <summary>The errors for OSDs on this host that could neither be queried nor have their stores read.</summary>
     public List<string> Failures { get; } = [];
 
-    /// <summary>Returns the sources that were reached, grouped by what their maps say about who is trusted.</summary>
-    public MapWitness[] GetWitnesses()
-    {
-        var groups = _found.GroupBy(static found => found.Value.AccessDigest, static found => found.Key);
-        return [.. groups.Select(sources => new MapWitness([.. sources], _mapsByAccess[sources.Key]))];
-    }
-
     /// <summary>Returns the OSDs in a map that were not reached.</summary>
     public IEnumerable<string> GetUnreachableOsds(OsdMap map) =>
-        GetAdminEndpoints(map).Select(static osd => osd.Name).Where(NeedsQuery);
+        GetAdminEndpoints(map)
+            .Select(static osd => osd.Name)
+            .Where(name => !skipped.Contains(name) && !_foundNames.Contains(name));
 
-    /// <summary>Queries the OSDs in a map, and then those in any newer map that they have.</summary>
-    public async Task QueryOsdsInMapAsync(OsdMap? map, CancellationToken cancellationToken)
+    /// <summary>Queries the OSDs in the saved map, in the maps found so far, and in those that this turns up.</summary>
+    public async Task QueryOsdsInMapsAsync(OsdMap? saved, CancellationToken cancellationToken)
     {
-        while (map is not null)
+        if (saved is not null)
+        {
+            _unsearchedMaps.Enqueue(saved);
+        }
+
+        while (_unsearchedMaps.TryDequeue(out OsdMap? map))
         {
             await QueryOsdsAsync(GetAdminEndpoints(map), cancellationToken);
-
-            OsdMap? newest = Newest?.Newest;
-            if (newest is null || newest.Epoch < map.Epoch || newest.Version == map.Version)
-            {
-                return;
-            }
-
-            map = newest;
         }
     }
 
-    /// <summary>
-    /// Asks running OSDs for their newest epochs. It fetches the maps only from an OSD that is ahead of all others so
-    /// far, or that disagrees with all of them on who is trusted.
-    /// </summary>
+    /// <summary>Asks running OSDs which map they have, and fetches each distinct map from one of them.</summary>
+    /// <exception cref="MonitorStartupException">An OSD has answered, but has not supplied a valid map.</exception>
     public async Task QueryOsdsAsync(IEnumerable<OsdAdminEndpoint> osds, CancellationToken cancellationToken)
     {
-        IEnumerable<OsdAdminEndpoint> targets = osds.Where(osd => NeedsQuery(osd.Name));
-        OsdAnswer?[] answers = await Task.WhenAll(targets.Select(osd => TryAskAsync(osd.Address, cancellationToken)));
-
-        // The newest OSD comes first, so that the maps are normally fetched only once.
-        foreach (OsdAnswer answer in answers.OfType<OsdAnswer>().OrderByDescending(static a => a.Reply.Epoch))
+        List<Task<OsdAnswer?>> queries = [];
+        foreach (OsdAdminEndpoint osd in osds)
         {
-            // The name comes from the certificate, because a forged map can give any OSD the address of its forger.
-            string name = answer.Key.Name.ToString();
-            if (!NeedsQuery(name))
+            if (!skipped.Contains(osd.Name) && _askedAddresses.Add(osd.Address))
             {
-                continue;
+                queries.Add(TryAskAsync(osd.Address, cancellationToken));
             }
+        }
 
-            GetNewestMapReply reply = answer.Reply;
-            bool isNewer = Newest is null || reply.Epoch > Newest.Newest.Epoch.Value;
-            if (!isNewer && _mapsByAccess.ContainsKey(reply.AccessDigest))
-            {
-                _found[name] = new FoundMap(new MapVersion(new Epoch(reply.Epoch), reply.Digest), reply.AccessDigest);
-                continue;
-            }
-
-            MapUpdate? maps = await TryGetKnownMapsAsync(answer, cancellationToken);
-            if (maps is not null)
-            {
-                AddMaps(name, maps, answer.Key);
-            }
+        OsdAnswer?[] answers = await Task.WhenAll(queries);
+        foreach (OsdAnswer answer in answers.OfType<OsdAnswer>())
+        {
+            await AddAnswerAsync(answer, cancellationToken);
         }
     }
 
@@ -134,7 +120,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         // An OSD that did not respond is presumably stopped, so its store is read directly.
         foreach ((string name, string directory) in directories)
         {
-            if (!_found.ContainsKey(name))
+            if (!_foundNames.Contains(name))
             {
                 await UnlockIfEncryptedAsync(name, recoveryKeys, cancellationToken);
                 await ReadStoreAsync(name, directory, cancellationToken);
@@ -162,7 +148,56 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     private static bool IsInvalidMapData(Exception e) =>
         e is InvalidProtocolBufferException or MapFormatException or OsdMapMismatchException or DivergentMapException;
 
-    private bool NeedsQuery(string osd) => !skipped.Contains(osd) && !_found.ContainsKey(osd);
+    private async Task AddAnswerAsync(OsdAnswer answer, CancellationToken cancellationToken)
+    {
+        // The name comes from the certificate, because a forged map can give any OSD the address of its forger.
+        string name = answer.Key.Name.ToString();
+        if (skipped.Contains(name))
+        {
+            return;
+        }
+
+        MapVersion version = new(new Epoch(answer.Reply.Epoch), answer.Reply.Digest);
+        if (_maps.TryGetValue((version, answer.Reply.AccessDigest), out OsdMap? known))
+        {
+            AddWitness(name, known, answer.Key);
+            return;
+        }
+
+        // This OSD disagrees with all others so far, so the recovery must not continue as if it were down.
+        MapUpdate? maps = await TryGetKnownMapsAsync(answer, cancellationToken);
+        if (maps is null)
+        {
+            throw new MonitorStartupException(
+                ErrorCode.NotFound,
+                $"{name} has answered, but has not sent its maps. Nothing was changed; try again, or pass --skip {name}"
+            );
+        }
+
+        try
+        {
+            AddMaps(name, maps, answer.Key);
+        }
+        catch (Exception e) when (IsInvalidMapData(e))
+        {
+            throw new MonitorStartupException(
+                ErrorCode.FileCorrupt,
+                $"{name} has sent invalid maps: {e.Message}. Nothing was changed; pass --skip {name}"
+            );
+        }
+    }
+
+    private void AddWitness(string name, OsdMap map, Credential? key)
+    {
+        MapWitness witness = new(name, map);
+        if (key is not null)
+        {
+            witness = witness with { Key = (key.Value.Generation, key.Value.KeyId) };
+        }
+
+        _witnesses.Add(witness);
+        _foundNames.Add(name);
+    }
 
     private string GetOsdOption(string osd, string option) => KnownOptions.LoadConfig(config.Path, osd).GetText(option);
 
@@ -213,13 +248,18 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             );
         }
 
-        string accessDigest = new AccessSummary(newest).Digest;
-        _mapsByAccess.TryAdd(accessDigest, newest);
-        _found[name] = new FoundMap(newest.Version, accessDigest);
+        (MapVersion, string) mapId = (newest.Version, new AccessSummary(newest, SHA256.HashData).Digest);
+        _maps.TryAdd(mapId, newest);
+        AddWitness(name, _maps[mapId], key);
+
+        if (key is null || _searchedKeys.Add(key.Value))
+        {
+            _unsearchedMaps.Enqueue(newest);
+        }
+
         if (Newest is null || newest.Epoch > Newest.Newest.Epoch)
         {
             Newest = new RecoveredMaps(name, [.. maps.All]);
-            KeyOfNewest = key;
         }
     }
 
@@ -228,9 +268,9 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         for (int id = 0; id < map.Osds.Length; id++)
         {
             Maps.OsdState? osd = map.Osds[id];
-            if (osd is not null && !osd.Destroyed && !string.IsNullOrEmpty(osd.AdminAddress))
+            if (osd is { Destroyed: false } && HostPort.TryParse(osd.AdminAddress ?? "", out HostPort address))
             {
-                yield return new OsdAdminEndpoint($"osd.{id}", HostPort.Parse(osd.AdminAddress));
+                yield return new OsdAdminEndpoint($"osd.{id}", address);
             }
         }
     }
@@ -238,9 +278,10 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     /// <returns>The answer of the OSD at an address, or null if none has responded.</returns>
     private async Task<OsdAnswer?> TryAskAsync(HostPort address, CancellationToken cancellationToken)
     {
+        // A gRPC reply does not say who has sent it, so the credential is taken from the TLS handshake.
         Credential key = default;
 
-        bool Accept(Credential peer)
+        bool RecordAndAccept(Credential peer)
         {
             key = peer;
             return peer.Name.Type == EntityType.Osd;
@@ -249,7 +290,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         GetNewestMapRequest request = new() { IdOnly = true, WithAccessDigest = true };
         GetNewestMapReply? reply = await TryCallAsync(
             address,
-            Accept,
+            RecordAndAccept,
             (osd, options) => osd.GetNewestMapAsync(request, options),
             cancellationToken
         );
@@ -288,8 +329,6 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             return null;
         }
     }
-
-    private sealed record FoundMap(MapVersion Version, string AccessDigest);
 
     /// <param name="Key">The credential with which the OSD has authenticated.</param>
     private sealed record OsdAnswer(HostPort Address, Credential Key, GetNewestMapReply Reply);

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
@@ -297,72 +298,62 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             throw new MonitorStartupException(ErrorCode.NotFound, FormatNoMapError(saved.Map));
         }
 
+        RecoveredAccessChecker accessChecker = new(saved.Map, mapFinder.Witnesses, SHA256.HashData);
+        RequireValidKeys(accessChecker);
+
         MonitorRecoveryPlan plan = ChoosePlan(saved, mapFinder);
         await RequireOtherMonitorsStoppedAsync(identity, plan.Map, cancellationToken);
         PrintSearchResults(plan, mapFinder);
         if (plan.OsdMaps is not null)
         {
-            RequireValidKey(plan.OsdMaps, saved, mapFinder);
-            RequireAgreementOnAccess(plan.OsdMaps, saved, mapFinder);
+            RequireAgreementOnAccess(accessChecker, plan.Map);
         }
 
         return plan;
     }
 
-    /// <summary>Refuses the maps of an OSD whose key has been revoked according to any source.</summary>
-    private static void RequireValidKey(RecoveredMaps offered, MonitorState saved, LatestMapFinder mapFinder)
+    /// <summary>Refuses to continue while an OSD answers with a key that is revoked according to any source.</summary>
+    private static void RequireValidKeys(RecoveredAccessChecker checker)
     {
-        if (mapFinder.KeyOfNewest is not { } key)
-        {
-            return;
-        }
-
-        string? revoker = RecoveredAccessChecker.FindRevoker(saved.Map, mapFinder.GetWitnesses(), isKeyRevoked: map =>
-            key.GetRevocationReason(map) is not null
-        );
-        if (revoker is null)
+        List<string> revoked = checker.FindRevokedKeys();
+        if (revoked.Count == 0)
         {
             return;
         }
 
         throw new MonitorStartupException(
             ErrorCode.CertificateRejected,
-            $"{offered.Source} offers the newest map, but its key has been revoked according to {revoker}. "
-                + $"Nothing was changed; pass --skip {offered.Source}, or else skip the OSDs that are wrong about it"
+            $"{string.Join("; ", revoked)}. Nothing was changed; pass --skip for each OSD whose key you have revoked, "
+                + "and for each OSD that claims a revocation that you have not made"
         );
     }
 
-    /// <summary>Refuses a map that differs from the other sources in who is trusted, unless that has been confirmed.</summary>
-    private void RequireAgreementOnAccess(RecoveredMaps offered, MonitorState saved, LatestMapFinder mapFinder)
+    /// <summary>Refuses a map that differs from the other sources in rights or keys, unless that has been confirmed.</summary>
+    private void RequireAgreementOnAccess(RecoveredAccessChecker checker, OsdMap offered)
     {
-        List<string> differences = RecoveredAccessChecker.DescribeDifferences(
-            offered,
-            saved.Map,
-            mapFinder.GetWitnesses()
-        );
+        List<string> differences = checker.FindUnconfirmedDifferences(offered, sources.ConfirmedAccess);
+        if (differences.Count == 0)
+        {
+            return;
+        }
+
         foreach (string line in differences)
         {
             output.WriteLine(line);
         }
 
-        // The confirmation names the digest, so that the OSD cannot offer another map once its first has been reviewed.
-        string digest = new AccessSummary(offered.Newest).Digest;
-        if (differences.Count == 0 || sources.ConfirmedAccess == digest)
-        {
-            return;
-        }
-
+        string digest = new AccessSummary(offered, SHA256.HashData).Digest;
         throw new MonitorStartupException(
             ErrorCode.ConfirmationRequired,
-            $"the newest map, from {offered.Source}, has changes to rights or keys that not all other sources have. "
-                + $"Nothing was changed; if you recognize all of the changes above, pass --confirm-access {digest}. "
-                + $"Otherwise the map may be forged, so leave out {offered.Source}, for an OSD with --skip"
+            "the sources disagree on rights or keys, so either some are outdated or the newest map is forged. "
+                + "Nothing was changed; if the newest map is right in each of the points above, "
+                + $"pass --confirm-access {digest}. Otherwise pass --skip for the OSDs that agree with it"
         );
     }
 
     /// <summary>
     /// Searches the files and OSDs from the command line, then this host's OSDs, and finally all OSDs in the saved map
-    /// and in the newest one.
+    /// and in the maps that were found.
     /// </summary>
     private async Task SearchForMapsAsync(
         LatestMapFinder mapFinder,
@@ -378,9 +369,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
         await mapFinder.QueryOsdsAsync(sources.Osds.Select(ParseOsdOption), cancellationToken);
         await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
-
-        // The search starts from the saved map even if it is older, because a forged map can hide the other OSDs.
-        await mapFinder.QueryOsdsInMapAsync(saved.Map ?? mapFinder.Newest?.Newest, cancellationToken);
+        await mapFinder.QueryOsdsInMapsAsync(saved.Map, cancellationToken);
     }
 
     private static OsdAdminEndpoint ParseOsdOption(string value)

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Cairn.Common;
@@ -5,7 +6,6 @@ using Cairn.Daemons;
 using Cairn.Hosting;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Maps.Auth;
 using Cairn.Maps.Auth;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -49,7 +49,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             Epoch = map.Epoch.Value,
             Digest = map.Digest,
             Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
-            AccessDigest = request.WithAccessDigest ? new AccessSummary(map).Digest : "",
+            AccessDigest = request.WithAccessDigest ? new AccessSummary(map, SHA256.HashData).Digest : "",
         };
         return Task.FromResult(reply);
     }
