@@ -17,6 +17,9 @@ public readonly record struct EntityName(EntityType Type, string Id)
 {
     private const int MaxIdChars = 64;
 
+    /// <summary>The monitors accept no longer ID, so they could neither list nor revoke a certificate that has one.</summary>
+    private const int MaxOsdIdDigits = 9;
+
     public static EntityName Osd(int id) => new(EntityType.Osd, id.ToString(CultureInfo.InvariantCulture));
 
     public static EntityName Monitor(string id) => new(EntityType.Monitor, id);
@@ -94,6 +97,8 @@ public readonly record struct EntityName(EntityType Type, string Id)
     private static bool IsCanonicalNumber(string text)
     {
         bool hasLeadingZero = text.Length > 1 && text[0] == '0';
-        return !hasLeadingZero && int.TryParse(text, NumberStyles.None, provider: null, out _);
+        return !hasLeadingZero
+            && text.Length <= MaxOsdIdDigits
+            && int.TryParse(text, NumberStyles.None, provider: null, out _);
     }
 }
