@@ -3,6 +3,7 @@ using Cairn.Client;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Monitor.State.Rescue;
 
 namespace Cairn.Admin.Tests;
 
@@ -65,10 +66,12 @@ public sealed class MonitorRescueTests
         await using InProcessCluster cluster = await InProcessCluster.StartAsync();
         OsdMap genuine = await cluster.GetMapAsync();
         OsdMap forged = genuine with { Auth = genuine.Auth.Add("client.thief", new ClientCaps("allow *", "")) };
-        await using ForgingOsd thief = new(cluster, forged.AsSuccessorOf(genuine));
+        forged = forged.AsSuccessorOf(genuine);
+        await using ForgingOsd thief = new(cluster, forged);
         await thief.StartAsync();
         string[] rebuild = ["rebuild", "--osd", thief.Address];
-        string genuineDigest = new AccessSummary(genuine, SHA256.HashData).Digest;
+        RecoveredAccessChecker checker = new(saved: null, witnesses: [], SHA256.HashData);
+        string genuineDigest = checker.GetDigestToConfirm(genuine);
 
         // The helper passes the genuine map in a file, which stands for an honest OSD.
         await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RecoverMonitorAsync(rebuild));
@@ -76,7 +79,7 @@ public sealed class MonitorRescueTests
         await Assert.ThrowsAsync<InvalidOperationException>(() =>
             cluster.RunMonitorToolAsync([.. rebuild, genuineDigest])
         );
-        await cluster.RunMonitorToolAsync([.. rebuild, new AccessSummary(forged, SHA256.HashData).Digest]);
+        await cluster.RunMonitorToolAsync([.. rebuild, checker.GetDigestToConfirm(forged)]);
     }
 
     [Fact]

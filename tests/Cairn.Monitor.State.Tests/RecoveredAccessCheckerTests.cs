@@ -104,6 +104,34 @@ public sealed class RecoveredAccessCheckerTests
     }
 
     [Fact]
+    public void OSDs_that_have_missed_a_revocation_do_not_outvote_the_saved_state()
+    {
+        OsdMap saved = Change(static list => list with { Generations = list.Generations.Add("client.thief", 5) })
+            .AsSuccessorOf(Genuine);
+        OsdMap forged = Genuine.AsSuccessorOf(saved);
+        RecoveredAccessChecker checker = CreateChecker(
+            saved,
+            [new("osd.0", forged), new("osd.1", Genuine), new("osd.2", Genuine)]
+        );
+
+        List<string> lines = checker.FindUnconfirmedDifferences(forged, confirmedDigest: null);
+
+        Assert.Contains("  lacks revoked keys of client.thief: those before generation 5", lines);
+    }
+
+    [Fact]
+    public void A_confirmation_does_not_cover_the_same_rights_in_another_epoch()
+    {
+        OsdMap reviewed = Grant("client.new", new("allow r", ""));
+        OsdMap swapped = reviewed with { Epoch = new Epoch(uint.MaxValue - 10) };
+        RecoveredAccessChecker checker = CreateChecker(saved: null, [new("osd.1", Genuine)]);
+        string digest = checker.GetDigestToConfirm(reviewed);
+
+        Assert.Empty(checker.FindUnconfirmedDifferences(reviewed, digest));
+        Assert.NotEmpty(checker.FindUnconfirmedDifferences(swapped, digest));
+    }
+
+    [Fact]
     public void A_key_counts_as_revoked_if_any_source_says_so()
     {
         OsdMap revoking = Change(static list => list with { Generations = list.Generations.Add("osd.0", 5) });

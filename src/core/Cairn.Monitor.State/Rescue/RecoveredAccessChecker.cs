@@ -48,21 +48,19 @@ public sealed class RecoveredAccessChecker(
     }
 
     /// <summary>Describes how the sources differ from the offered map in rights and keys.</summary>
-    /// <param name="confirmedDigest">
-    /// The <see cref="AccessSummary.Digest"/> that the administrator has reviewed, or null. It keeps an OSD from offering
-    /// other rights after the review.
-    /// </param>
+    /// <param name="confirmedDigest">The result of <see cref="GetDigestToConfirm"/> that the administrator has passed, or null.</param>
     /// <returns>The lines to show to the administrator, or none if the recovery can proceed.</returns>
     public List<string> FindUnconfirmedDifferences(OsdMap offered, string? confirmedDigest)
     {
-        AccessSummary offeredAccess = new(offered, sha256);
-        if (offeredAccess.Digest == confirmedDigest)
+        if (GetDigestToConfirm(offered) == confirmedDigest)
         {
             return [];
         }
 
-        // The saved state is often outdated, so it counts only if there may be no honest OSD among the witnesses.
-        bool needsSavedState = saved is not null && !HaveMostOsdsResponded(saved);
+        AccessSummary offeredAccess = new(offered, sha256);
+
+        // The saved state is often outdated, so it counts only if there may be no honest and current OSD among the witnesses.
+        bool needsSavedState = saved is not null && !AreMostOsdsCurrent(saved);
         List<string> agreeing = [];
         List<string> lines = [];
         foreach (SourceGroup group in GroupSources(needsSavedState))
@@ -85,6 +83,9 @@ public sealed class RecoveredAccessChecker(
 
         return lines;
     }
+
+    /// <summary>Identifies everything about a map that is compared, so that an OSD cannot change it after the review.</summary>
+    public string GetDigestToConfirm(OsdMap offered) => $"{offered.Epoch}-{new AccessSummary(offered, sha256).Digest}";
 
     private List<string> DescribeDifferences(OsdMap known, OsdMap offered, AccessSummary offeredAccess)
     {
@@ -120,9 +121,11 @@ public sealed class RecoveredAccessChecker(
         return groups;
     }
 
-    private bool HaveMostOsdsResponded(OsdMap map)
+    /// <summary>Whether most OSDs of a map have responded with that map's epoch or a later one.</summary>
+    private bool AreMostOsdsCurrent(OsdMap map)
     {
-        HashSet<string> responded = [.. witnesses.Select(static witness => witness.Name)];
+        IEnumerable<MapWitness> current = witnesses.Where(witness => witness.Map.Epoch >= map.Epoch);
+        HashSet<string> responded = [.. current.Select(static witness => witness.Name)];
         int expectedCount = 0;
         int respondedCount = 0;
         for (int id = 0; id < map.Osds.Length; id++)

@@ -342,7 +342,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             output.WriteLine(line);
         }
 
-        string digest = new AccessSummary(offered, SHA256.HashData).Digest;
+        string digest = checker.GetDigestToConfirm(offered);
         throw new MonitorStartupException(
             ErrorCode.ConfirmationRequired,
             "the sources disagree on rights or keys, so either some are outdated or the newest map is forged. "
