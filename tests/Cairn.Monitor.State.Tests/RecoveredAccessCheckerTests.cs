@@ -3,8 +3,10 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Wire;
+using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Rescue;
 using Google.Protobuf;
+using MonitorMap = Cairn.Maps.Monitors.MonitorMap;
 
 namespace Cairn.Monitor.State.Tests;
 
@@ -56,6 +58,12 @@ public sealed class RecoveredAccessCheckerTests
         },
         ["adds read-write publication"] = Publish(new Publication { Entity = "client.host2" }),
         ["is 2000000 epochs ahead"] = Genuine with { Epoch = new Epoch(Genuine.Epoch.Value + 2_000_000) },
+        ["is 2000000 pool IDs ahead"] = Genuine with { MaxPoolId = Genuine.MaxPoolId + 2_000_000 },
+        ["is 1 pool IDs behind"] = Genuine with { MaxPoolId = Genuine.MaxPoolId - 1 },
+        [$"is {ulong.MaxValue - 7} snapshot IDs ahead"] = Genuine with { NewestSnapshot = ulong.MaxValue },
+        ["is 7 snapshot IDs behind"] = Genuine with { NewestSnapshot = 0 },
+        [$"is {uint.MaxValue - 3} monitor map versions ahead"] = SetMonitorMapVersion(Genuine, uint.MaxValue),
+        ["is 3 monitor map versions behind"] = SetMonitorMapVersion(Genuine, 0),
         [@"adds mon capability of client.a: \x1b[2K"] = Grant("client.a", new("\e[2K", "")),
     };
 
@@ -85,6 +93,17 @@ public sealed class RecoveredAccessCheckerTests
         RecoveredAccessChecker checker = CreateChecker(Genuine, [new("osd.0", newer), new("osd.1", Genuine)]);
 
         Assert.Empty(checker.FindUnconfirmedDifferences(newer, confirmedDigest: null));
+    }
+
+    [Fact]
+    public void An_OSD_that_has_missed_an_earlier_recovery_does_not_object()
+    {
+        MonitorState saved = MonitorState.Empty with { Map = Genuine, History = MapHistory.Create(Genuine) };
+        MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(saved, osdMaps: null, newestPerOsd: [])!;
+        OsdMap recovered = plan.BuildState(new("b", "10.0.0.2:3300", "10.0.0.2:3301")).Map!;
+        RecoveredAccessChecker checker = CreateChecker(saved: null, [new("osd.0", recovered), new("osd.1", Genuine)]);
+
+        Assert.Empty(checker.FindUnconfirmedDifferences(recovered, confirmedDigest: null));
     }
 
     [Theory]
@@ -120,15 +139,30 @@ public sealed class RecoveredAccessCheckerTests
     }
 
     [Fact]
-    public void A_confirmation_does_not_cover_the_same_rights_in_another_epoch()
+    public void A_confirmation_does_not_cover_the_same_rights_with_other_counters()
     {
         OsdMap reviewed = Grant("client.new", new("allow r", ""));
-        OsdMap swapped = reviewed with { Epoch = new Epoch(uint.MaxValue - 10) };
+        OsdMap[] swapped =
+        [
+            reviewed with
+            {
+                Epoch = new Epoch(uint.MaxValue - 10),
+            },
+            reviewed with
+            {
+                MaxPoolId = long.MaxValue,
+            },
+            reviewed with
+            {
+                NewestSnapshot = ulong.MaxValue,
+            },
+            SetMonitorMapVersion(reviewed, uint.MaxValue),
+        ];
         RecoveredAccessChecker checker = CreateChecker(saved: null, [new("osd.1", Genuine)]);
         string digest = checker.GetDigestToConfirm(reviewed);
 
         Assert.Empty(checker.FindUnconfirmedDifferences(reviewed, digest));
-        Assert.NotEmpty(checker.FindUnconfirmedDifferences(swapped, digest));
+        Assert.All(swapped, map => Assert.NotEmpty(checker.FindUnconfirmedDifferences(map, digest)));
     }
 
     [Fact]
@@ -151,7 +185,7 @@ public sealed class RecoveredAccessCheckerTests
     {
         World world = World.WithOsds(4);
         world.CreatePool("vms");
-        OsdMap map = world.Map;
+        OsdMap map = SetMonitorMapVersion(world.Map, 3) with { NewestSnapshot = 7 };
         RevocationList revocations = map.Revocations with
         {
             Generations = map.Revocations.Generations.Add("client.old", 5),
@@ -159,6 +193,12 @@ public sealed class RecoveredAccessCheckerTests
         };
         return map with { Auth = map.Auth.Add("client.app", new ClientCaps("allow r", "")), Revocations = revocations };
     }
+
+    private static OsdMap SetMonitorMapVersion(OsdMap map, uint version) =>
+        map with
+        {
+            Monitors = MonitorMap.Create(map.Monitors.Members, version),
+        };
 
     private static OsdMap Grant(string entity, ClientCaps caps) =>
         Genuine with

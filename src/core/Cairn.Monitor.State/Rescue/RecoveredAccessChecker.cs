@@ -19,12 +19,6 @@ public sealed class RecoveredAccessChecker(
 {
     private const string SavedState = "the saved state";
 
-    /// <summary>
-    /// A map that is further ahead of another source needs a confirmation, because a forger could use up the epochs, and
-    /// with them the generations that revocations need.
-    /// </summary>
-    private const uint MaxEpochLead = 1_000_000;
-
     /// <summary>Returns a line for each OSD that has answered with a key that any source has revoked.</summary>
     public List<string> FindRevokedKeys()
     {
@@ -47,7 +41,7 @@ public sealed class RecoveredAccessChecker(
         return lines;
     }
 
-    /// <summary>Describes how the sources differ from the offered map in rights and keys.</summary>
+    /// <summary>Describes how the sources differ from the offered map in rights, keys and counters.</summary>
     /// <param name="confirmedDigest">The result of <see cref="GetDigestToConfirm"/> that the administrator has passed, or null.</param>
     /// <returns>The lines to show to the administrator, or none if the recovery can proceed.</returns>
     public List<string> FindUnconfirmedDifferences(OsdMap offered, string? confirmedDigest)
@@ -85,7 +79,11 @@ public sealed class RecoveredAccessChecker(
     }
 
     /// <summary>Identifies everything about a map that is compared, so that an OSD cannot change it after the review.</summary>
-    public string GetDigestToConfirm(OsdMap offered) => $"{offered.Epoch}-{new AccessSummary(offered, sha256).Digest}";
+    public string GetDigestToConfirm(OsdMap offered)
+    {
+        string counters = string.Join('-', MapCounter.All.Select(counter => counter.Read(offered)));
+        return $"{counters}-{new AccessSummary(offered, sha256).Digest}";
+    }
 
     private List<string> DescribeDifferences(OsdMap known, OsdMap offered, AccessSummary offeredAccess)
     {
@@ -94,10 +92,12 @@ public sealed class RecoveredAccessChecker(
         lines.AddRange(knownAccess.Lines.Except(offeredAccess.Lines).Select(static line => $"  lacks {line}"));
         lines.AddRange(offeredAccess.Lines.Except(knownAccess.Lines).Select(static line => $"  adds {line}"));
 
-        long lead = (long)offered.Epoch.Value - known.Epoch.Value;
-        if (lead > MaxEpochLead)
+        foreach (MapCounter counter in MapCounter.All)
         {
-            lines.Add($"  is {lead} epochs ahead");
+            if (counter.DescribeImplausibleValue(known, offered) is { } description)
+            {
+                lines.Add($"  {description}");
+            }
         }
 
         return lines;
