@@ -36,6 +36,7 @@ internal sealed class MonitorAttacker : IDisposable
 
     private readonly GrpcChannel _channel;
     private readonly MonitorService.MonitorServiceClient _monitor;
+    private readonly CallInvoker _invoker;
     private readonly string? _user;
     private readonly long _pool;
     private readonly int _osd;
@@ -44,7 +45,8 @@ internal sealed class MonitorAttacker : IDisposable
     public MonitorAttacker(HostPort monitor, EntityIdentity identity, KeyKind kind, long pool)
     {
         _channel = GrpcChannelFactory.Create(monitor, identity, EntityType.Monitor);
-        _monitor = new MonitorService.MonitorServiceClient(_channel);
+        _invoker = _channel.CreateCallInvoker();
+        _monitor = new MonitorService.MonitorServiceClient(_invoker);
         _user = kind.User;
         _pool = pool;
         _osd = identity.Name.IsOsd ? int.Parse(kind.Entity["osd.".Length..], CultureInfo.InvariantCulture) : 0;
@@ -77,13 +79,13 @@ internal sealed class MonitorAttacker : IDisposable
             () => _monitor.BackupAsync(new BackupRequest(), options).ResponseAsync,
             () => ReadAllAsync(_monitor.PgDump(new PgDumpRequest(), options), stop),
             () => ReadAllAsync(_monitor.ReadLog(new RecordFilter(), options), stop),
-            () => SubmitAsync(large.Clone(), stop),
-            () => SubmitAsync(huge.Clone(), stop),
-            () => SubmitAsync(new Command { CrushSetMap = new() { Text = LongestCrushText } }, stop),
-            () => SubmitAsync(new Command { CrushSetMap = new() { Text = WidestCrushText } }, stop),
-            () => SubmitAsync(new Command { CrushAddBucket = manyLevels }, stop),
-            () => _monitor.ReportStatsAsync(manyPgs, options).ResponseAsync,
-            () => _monitor.ReportStatsAsync(largePgs, options).ResponseAsync,
+            PrepareCommand(large, stop),
+            PrepareCommand(huge, stop),
+            PrepareCommand(new Command { CrushSetMap = new() { Text = LongestCrushText } }, stop),
+            PrepareCommand(new Command { CrushSetMap = new() { Text = WidestCrushText } }, stop),
+            PrepareCommand(new Command { CrushAddBucket = manyLevels }, stop),
+            PrepareReport(manyPgs, options),
+            PrepareReport(largePgs, options),
             () => IgnoreDenialAsync(_monitor.DfAsync(new DfRequest(), options).ResponseAsync),
         ];
         return Task.WhenAll(calls.Select(call => AttackLoop.FloodAsync(CallsPerAttack, (_, _) => call(), stop)));
@@ -105,7 +107,11 @@ internal sealed class MonitorAttacker : IDisposable
             static _ => new Command { AuditRecord = new() { CommandLine = LongName } },
         ];
         IEnumerable<Task> floods = commands.Select(create =>
-            AttackLoop.FloodAsync(CallsPerAttack, (number, token) => SubmitAsync(create(number), token), stop)
+            AttackLoop.FloodAsync(
+                CallsPerAttack,
+                (number, token) => SubmitAsync(create(number).ToByteArray(), token),
+                stop
+            )
         );
         Task crashes = AttackLoop.FloodAsync(CallsPerAttack, ReportCrashAsync, stop);
         return Task.WhenAll([.. floods, crashes]);
@@ -241,11 +247,36 @@ internal sealed class MonitorAttacker : IDisposable
         await _monitor.ReportCrashAsync(report, CreateOptions(stop));
     }
 
-    private async Task SubmitAsync(Command command, CancellationToken stop)
+    /// <summary>Serializes a report once, and returns a function that sends it.</summary>
+    private Func<Task> PrepareReport(ReportStatsRequest report, CallOptions options)
     {
-        command.Id = CreateRandomBytes(16);
-        command.Session = new CommandSession { Id = command.Id, Stamp = _stamp };
-        CommandResult result = await _monitor.SubmitCommandAsync(command, CreateOptions(stop));
+        byte[][] parts = [report.ToByteArray()];
+        return () =>
+            SerializedCall.SendAsync(_invoker, nameof(_monitor.ReportStats), ReportStatsReply.Parser, parts, options);
+    }
+
+    /// <summary>Serializes a command once, and returns a function that submits it with a new ID.</summary>
+    private Func<Task> PrepareCommand(Command command, CancellationToken stop)
+    {
+        byte[] serialized = command.ToByteArray();
+        return () => SubmitAsync(serialized, stop);
+    }
+
+    private async Task SubmitAsync(byte[] command, CancellationToken stop)
+    {
+        ByteString id = CreateRandomBytes(16);
+        Command header = new()
+        {
+            Id = id,
+            Session = new CommandSession { Id = id, Stamp = _stamp },
+        };
+        CommandResult result = await SerializedCall.SendAsync(
+            _invoker,
+            nameof(_monitor.SubmitCommand),
+            CommandResult.Parser,
+            [header.ToByteArray(), command],
+            CreateOptions(stop)
+        );
         _stamp = result.Stamp;
     }
 
