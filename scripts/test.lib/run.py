@@ -50,6 +50,9 @@ IDLE_PRIORITY = ["nice", "-n", "19"]
 # The in-process tests use the settings of collect_garbage_rarely and use_huge_pages in lib.sh. The process tests do
 # not, because their daemons would inherit them.
 FAST_HEAP = ["env", "DOTNET_GCgen0size=8000000", f"LD_PRELOAD={os.environ.get('HUGE_PAGE_LIBRARY', '')}"]
+# The tests make thousands of TLS connections within this host, and use OpenSSL's own defaults for them. A host's
+# configuration may prefer a curve such as P-384, with which a handshake takes several times as long in OpenSSL 3.0.
+DEFAULT_TLS = ["env", f"OPENSSL_CONF={os.devnull}"]
 # The filters that select tests by their [Soak] attribute.
 REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
 SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
@@ -242,7 +245,7 @@ def run_project(name, options):
     if filters and filters != REGULAR_TESTS:
         # A selection may match nothing in some of the projects.
         command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
-    result = execute(name, command + filters, directory)
+    result = execute(name, DEFAULT_TLS + command + filters, directory)
     return finish_project(result)
 
 
@@ -272,7 +275,7 @@ def report_host_crash(name, exit_code, host_log):
 def run_in_host(names, priority=()):
     """Runs projects in one process. If it dies, the current project fails, and the others continue in a new process."""
     log = LOGS / f"host-{names[0]}.log"
-    command = [*SUPERVISOR, *priority, *FAST_HEAP, TEST_HOST, LOGS, *names]
+    command = [*SUPERVISOR, *priority, *DEFAULT_TLS, *FAST_HEAP, TEST_HOST, LOGS, *names]
     with log.open("w") as errors:
         process = subprocess.Popen(command, cwd=LOGS, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
     results = read_host_results(process.stdout)
