@@ -1,9 +1,7 @@
-using System.Security.Cryptography;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
-using Cairn.Monitor.State.Rescue;
 
 namespace Cairn.Admin.Tests;
 
@@ -61,7 +59,7 @@ public sealed class MonitorRescueTests
     }
 
     [Fact]
-    public async Task Rights_that_only_one_OSD_knows_of_are_recovered_only_with_the_digest_of_those_rights()
+    public async Task Rights_that_only_one_OSD_knows_of_are_recovered_only_if_that_OSD_is_trusted()
     {
         await using InProcessCluster cluster = await InProcessCluster.StartAsync();
         OsdMap genuine = await cluster.GetMapAsync();
@@ -70,16 +68,14 @@ public sealed class MonitorRescueTests
         await using ForgingOsd thief = new(cluster, forged);
         await thief.StartAsync();
         string[] rebuild = ["rebuild", "--osd", thief.Address];
-        RecoveredAccessChecker checker = new(saved: null, witnesses: [], SHA256.HashData);
-        string genuineDigest = checker.GetDigestToConfirm(genuine);
 
         // The helper passes the genuine map in a file, which stands for an honest OSD.
         await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RecoverMonitorAsync(rebuild));
-        rebuild = [.. rebuild, "--map", cluster.OsdMapPath, "--confirm-access"];
+        rebuild = [.. rebuild, "--map", cluster.OsdMapPath, "--trust"];
         await Assert.ThrowsAsync<InvalidOperationException>(() =>
-            cluster.RunMonitorToolAsync([.. rebuild, genuineDigest])
+            cluster.RunMonitorToolAsync([.. rebuild, cluster.OsdMapPath])
         );
-        await cluster.RunMonitorToolAsync([.. rebuild, checker.GetDigestToConfirm(forged)]);
+        await cluster.RunMonitorToolAsync([.. rebuild, "osd.0"]);
     }
 
     [Fact]

@@ -103,8 +103,15 @@ public sealed class RescueTests
     /// <summary>Uses one host more than there are replicas, because osd.3 is marked out during the test.</summary>
     private static Task<TestCluster> StartAsync() => TestCluster.StartAsync(mons: 3, osds: 4);
 
-    private static Task<ProcessResult> RescueAsync(TestCluster cluster, string verb, params string[] arguments) =>
-        CairnExecutable.RunAsync("cairn-mon", [verb, "--id", "a", "--conf", cluster.ConfPath, .. arguments]);
+    /// <summary>Trusts every OSD, because a kill can come before some of them have the newest map.</summary>
+    private static Task<ProcessResult> RescueAsync(TestCluster cluster, string verb, params string[] arguments)
+    {
+        string[] trust = ["--trust", "osd.0", "--trust", "osd.1", "--trust", "osd.2", "--trust", "osd.3"];
+        return CairnExecutable.RunAsync(
+            "cairn-mon",
+            [verb, "--id", "a", "--conf", cluster.ConfPath, .. arguments, .. trust]
+        );
+    }
 
     private static async Task LoseMonitorsAndRecoverAsync(
         TestCluster cluster,

@@ -6,7 +6,7 @@ using Cairn.Daemons;
 using Cairn.Hosting.Options;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Maps.Auth;
+using Cairn.Maps.History;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Google.Protobuf;
@@ -59,7 +59,7 @@ public sealed class ForgingOsd : IAsyncDisposable
             {
                 Epoch = forged.Epoch.Value,
                 Digest = forged.Digest,
-                AccessDigest = new AccessSummary(forged, SHA256.HashData).Digest,
+                Hashes = { MapHashes.Compute([forged], SHA256.HashData) },
             };
             return Task.FromResult(reply);
         }

@@ -230,6 +230,19 @@ public sealed class MonitorRecoveryPlanTests
     }
 
     [Fact]
+    public void An_OSD_keeps_its_creator_although_it_has_changed_since_the_backup()
+    {
+        OsdId osd = new(3);
+        OsdRecord record = _world.State.GetOsdRecord(osd) with { CreatedBy = "client.host4", Host = "host4" };
+        MonitorState backup = _world.State with { Osds = _world.State.Osds.SetItem(osd, record) };
+        RunCommand(new Command { OsdOut = new OsdOut { Osds = { 3 } } });
+
+        OsdRecord recovered = GetOsdMaps(0).Recover(backup).GetOsdRecord(osd);
+
+        Assert.Equal(("client.host4", "host4"), (recovered.CreatedBy, recovered.Host));
+    }
+
+    [Fact]
     public void Recovery_is_impossible_without_any_map() =>
         Assert.Null(MonitorRecoveryPlan.Create(MonitorState.Empty, null, []));
 

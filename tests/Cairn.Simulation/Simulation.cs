@@ -235,6 +235,7 @@ public sealed class Simulation
             _simCluster.Durability,
             _simCluster.Scrubs,
             _simCluster.Monitor.Commands,
+            _simCluster.Monitor.Forgeries,
         ];
         if (!_scenario.IsDisaster)
         {

@@ -181,6 +181,19 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Returns <see cref="NewestMap"/> together with some of the maps before it.</summary>
     public MapUpdate GetKnownMaps() => _maps.IsEmpty ? PersistentMapStore.ReadAll(_store)! : _maps.ToMapUpdate();
 
+    /// <summary>Returns a map that has been <see cref="NewestMap"/>, and then each earlier one that this OSD has.</summary>
+    public IEnumerable<OsdMap> WalkMapsBackFrom(OsdMap newest)
+    {
+        // The cache is empty until the OSD has reached the monitors.
+        if (_maps.IsEmpty)
+        {
+            IEnumerable<OsdMap> stored = PersistentMapStore.ReadMaps(_store);
+            return stored.TakeWhile(map => map.Epoch <= newest.Epoch).Reverse();
+        }
+
+        return _maps.WalkBackFrom(newest);
+    }
+
     public uint AdoptedCaVersion => _identity.AdoptedCaVersion;
 
     public OsdClock Clock => _clock;

@@ -115,6 +115,8 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
 
     public CommandChecker Commands { get; } = new();
 
+    public ForgedMapChecker Forgeries { get; } = new();
+
     /// <summary>
     /// The limits in each log entry. Boots are delayed only briefly, not for minutes as in a real cluster, because a
     /// run lasts one minute.
@@ -361,6 +363,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         MonitorState randomBackup = random.Pick(_backups);
         MonitorState backup = random.Pick([MonitorState.Empty, State, randomBackup, _backups[^1]]);
         var mapsFromOsd = new RecoveredMaps("osd.0", [.. _maps.All]);
+        Forgeries.OnRecovery(backup, mapsFromOsd.Maps);
         MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(backup, mapsFromOsd, [])!;
         MonitorState recovered = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
         _simCluster.Trace($"mon: recovered from a backup of e{backup.Epoch.Value}");

@@ -5,6 +5,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Monitor.State.Sessions;
@@ -315,21 +316,26 @@ public sealed class MonitorRecoveryPlan
     }
 
     /// <summary>
-    /// Builds an OSD's record. The saved record is valid only if the OSD's state has not changed since.
+    /// Builds an OSD's record. If the OSD's state has changed since the record was saved, only its origin is kept.
     /// </summary>
     private OsdRecord BuildOsdRecord(OsdId osd, OsdState state, long clockMs)
     {
-        bool isUnchanged = !IsDivergent && state.Equals(_saved.Map?.GetOsd(osd));
-        if (isUnchanged && _saved.Osds.TryGetValue(osd, out OsdRecord? record))
+        OsdState? savedState = IsDivergent ? null : _saved.Map?.GetOsd(osd);
+        if (state.Equals(savedState) && _saved.Osds.TryGetValue(osd, out OsdRecord? unchanged))
         {
-            return record;
+            return unchanged;
         }
 
+        // A revocation finds an OSD by its creator. That of an OSD which has never run may have been disowned since.
+        bool keepsCreator = savedState?.Uuid == state.Uuid && !KeyRevocationHandler.HasNeverBeenUp(Map, osd);
+        OsdRecord origin = keepsCreator ? _saved.GetOsdRecord(osd) : OsdRecord.None;
         return new OsdRecord
         {
             DownSinceUnixMs = state.Up ? 0 : clockMs,
             WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0,
             FeatureLevel = Map.RequiredOsdLevel, // This level applies until the OSD reports its own.
+            CreatedBy = origin.CreatedBy,
+            Host = origin.Host,
         };
     }
 

@@ -6,7 +6,6 @@ using Cairn.Hosting;
 using Cairn.Hosting.Options;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
-using Cairn.Maps.Auth;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.History;
 using Cairn.Messaging;
@@ -30,12 +29,9 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
 {
     private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly List<MapWitness> _witnesses = [];
-    private readonly HashSet<string> _foundNames = [];
     private readonly HashSet<HostPort> _askedAddresses = [];
 
-    /// <summary>The distinct maps that were found. Their own digests alone would not withstand a forger.</summary>
-    private readonly Dictionary<(MapVersion Version, string AccessDigest), OsdMap> _maps = [];
+    private readonly HashSet<OsdMap> _scheduledMaps = new(ReferenceEqualityComparer.Instance);
 
     /// <summary>The maps whose OSDs have not been queried yet.</summary>
     private readonly Queue<OsdMap> _unsearchedMaps = [];
@@ -43,23 +39,15 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     /// <summary>The keys that have supplied addresses. Each does so once, so that a forger cannot prolong the search.</summary>
     private readonly HashSet<Credential> _searchedKeys = [];
 
-    /// <summary>The newest maps found, or null if there are none.</summary>
-    public RecoveredMaps? Newest { get; private set; }
-
-    /// <summary>Each source that was reached, in the order of their names.</summary>
-    public MapWitness[] Witnesses => [.. _witnesses.OrderBy(static witness => witness.Name, StringComparer.Ordinal)];
-
-    /// <summary>The newest map of each OSD that was reached.</summary>
-    public IEnumerable<(string Where, MapVersion Map)> Found => Witnesses.Select(static w => (w.Name, w.Map.Version));
+    /// <summary>The sources that were reached, with their maps.</summary>
+    public MapWitnessList Witnesses { get; } = new(SHA256.HashData);
 
     /// <summary>The errors for OSDs on this host that could neither be queried nor have their stores read.</summary>
     public List<string> Failures { get; } = [];
 
     /// <summary>Returns the OSDs in a map that were not reached.</summary>
     public IEnumerable<string> GetUnreachableOsds(OsdMap map) =>
-        GetAdminEndpoints(map)
-            .Select(static osd => osd.Name)
-            .Where(name => !skipped.Contains(name) && !_foundNames.Contains(name));
+        GetAdminEndpoints(map).Select(static osd => osd.Name).Except(skipped).Except(Witnesses.Names);
 
     /// <summary>Queries the OSDs in the saved map, in the maps found so far, and in those that this turns up.</summary>
     public async Task QueryOsdsInMapsAsync(OsdMap? saved, CancellationToken cancellationToken)
@@ -120,7 +108,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         // An OSD that did not respond is presumably stopped, so its store is read directly.
         foreach ((string name, string directory) in directories)
         {
-            if (!_foundNames.Contains(name))
+            if (!Witnesses.Names.Contains(name))
             {
                 await UnlockIfEncryptedAsync(name, recoveryKeys, cancellationToken);
                 await ReadStoreAsync(name, directory, cancellationToken);
@@ -148,6 +136,9 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     private static bool IsInvalidMapData(Exception e) =>
         e is InvalidProtocolBufferException or MapFormatException or OsdMapMismatchException or DivergentMapException;
 
+    private static (uint Generation, ulong KeyId)? GetKeyVersion(Credential? key) =>
+        key is null ? null : (key.Value.Generation, key.Value.KeyId);
+
     private async Task AddAnswerAsync(OsdAnswer answer, CancellationToken cancellationToken)
     {
         // The name comes from the certificate, because a forged map can give any OSD the address of its forger.
@@ -158,9 +149,10 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         }
 
         MapVersion version = new(new Epoch(answer.Reply.Epoch), answer.Reply.Digest);
-        if (_maps.TryGetValue((version, answer.Reply.AccessDigest), out OsdMap? known))
+        MapWitness? witness = Witnesses.TryAdd(name, version, answer.Reply.Hashes, GetKeyVersion(answer.Key));
+        if (witness is not null)
         {
-            AddWitness(name, known, answer.Key);
+            ScheduleSearch(witness.Map, answer.Key);
             return;
         }
 
@@ -185,18 +177,6 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
                 $"{name} has sent invalid maps: {e.Message}. Nothing was changed; pass --skip {name}"
             );
         }
-    }
-
-    private void AddWitness(string name, OsdMap map, Credential? key)
-    {
-        MapWitness witness = new(name, map);
-        if (key is not null)
-        {
-            witness = witness with { Key = (key.Value.Generation, key.Value.KeyId) };
-        }
-
-        _witnesses.Add(witness);
-        _foundNames.Add(name);
     }
 
     private string GetOsdOption(string osd, string option) => KnownOptions.LoadConfig(config.Path, osd).GetText(option);
@@ -248,18 +228,17 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             );
         }
 
-        (MapVersion, string) mapId = (newest.Version, new AccessSummary(newest, SHA256.HashData).Digest);
-        _maps.TryAdd(mapId, newest);
-        AddWitness(name, _maps[mapId], key);
+        MapWitness witness = Witnesses.Add(new RecoveredMaps(name, [.. maps.All]), GetKeyVersion(key));
+        ScheduleSearch(witness.Map, key);
+    }
 
-        if (key is null || _searchedKeys.Add(key.Value))
+    /// <summary>Makes the search query the OSDs in a source's map, unless that map or the source's key has had its turn.</summary>
+    private void ScheduleSearch(OsdMap map, Credential? key)
+    {
+        bool isNewSource = key is null || _searchedKeys.Add(key.Value);
+        if (isNewSource && _scheduledMaps.Add(map))
         {
-            _unsearchedMaps.Enqueue(newest);
-        }
-
-        if (Newest is null || newest.Epoch > Newest.Newest.Epoch)
-        {
-            Newest = new RecoveredMaps(name, [.. maps.All]);
+            _unsearchedMaps.Enqueue(map);
         }
     }
 
@@ -287,7 +266,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             return peer.Name.Type == EntityType.Osd;
         }
 
-        GetNewestMapRequest request = new() { IdOnly = true, WithAccessDigest = true };
+        GetNewestMapRequest request = new() { IdOnly = true, WithHashes = true };
         GetNewestMapReply? reply = await TryCallAsync(
             address,
             RecordAndAccept,

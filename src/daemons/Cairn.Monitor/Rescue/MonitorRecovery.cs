@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
@@ -293,27 +292,32 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
 
         bool canUseSavedMap = sources.AllowWithoutOsds && saved.Map is not null;
-        if (mapFinder.Newest is null && !canUseSavedMap)
+        if (!mapFinder.Witnesses.Names.Any() && !canUseSavedMap)
         {
             throw new MonitorStartupException(ErrorCode.NotFound, FormatNoMapError(saved.Map));
         }
 
-        RecoveredAccessChecker accessChecker = new(saved.Map, mapFinder.Witnesses, SHA256.HashData);
-        RequireValidKeys(accessChecker);
-
-        MonitorRecoveryPlan plan = ChoosePlan(saved, mapFinder);
-        await RequireOtherMonitorsStoppedAsync(identity, plan.Map, cancellationToken);
-        PrintSearchResults(plan, mapFinder);
-        if (plan.OsdMaps is not null)
+        foreach ((string where, MapVersion map) in mapFinder.Witnesses.Versions)
         {
-            RequireAgreementOnAccess(accessChecker, plan.Map);
+            output.WriteLine($"{where} has map epoch {map.Epoch}");
         }
 
+        foreach (string name in sources.Trusted.Except(mapFinder.Witnesses.Names))
+        {
+            output.WriteLine($"--trust {name} has no effect, because no source of that name was reached");
+        }
+
+        RecoveredMapChecker checker = new(saved, mapFinder.Witnesses);
+        RequireValidKeys(checker);
+
+        MonitorRecoveryPlan plan = ChoosePlan(checker);
+        await RequireOtherMonitorsStoppedAsync(identity, plan.Map, cancellationToken);
+        PrintWarnings(plan, mapFinder);
         return plan;
     }
 
     /// <summary>Refuses to continue while an OSD answers with a key that is revoked according to any source.</summary>
-    private static void RequireValidKeys(RecoveredAccessChecker checker)
+    private static void RequireValidKeys(RecoveredMapChecker checker)
     {
         List<string> revoked = checker.FindRevokedKeys();
         if (revoked.Count == 0)
@@ -325,29 +329,6 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             ErrorCode.CertificateRejected,
             $"{string.Join("; ", revoked)}. Nothing was changed; pass --skip for each OSD whose key you have revoked, "
                 + "and for each OSD that claims a revocation that you have not made"
-        );
-    }
-
-    /// <summary>Refuses a map that differs from the other sources in rights or keys, unless that has been confirmed.</summary>
-    private void RequireAgreementOnAccess(RecoveredAccessChecker checker, OsdMap offered)
-    {
-        List<string> differences = checker.FindUnconfirmedDifferences(offered, sources.ConfirmedAccess);
-        if (differences.Count == 0)
-        {
-            return;
-        }
-
-        foreach (string line in differences)
-        {
-            output.WriteLine(line);
-        }
-
-        string digest = checker.GetDigestToConfirm(offered);
-        throw new MonitorStartupException(
-            ErrorCode.ConfirmationRequired,
-            "the sources disagree on rights or keys, so either some are outdated or the newest map is forged. "
-                + "Nothing was changed; if the newest map is right in each of the points above, "
-                + $"pass --confirm-access {digest}. Otherwise pass --skip for the OSDs that agree with it"
         );
     }
 
@@ -385,11 +366,20 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         return new OsdAdminEndpoint(value, address);
     }
 
-    private static MonitorRecoveryPlan ChoosePlan(MonitorState saved, LatestMapFinder mapFinder)
+    private MonitorRecoveryPlan ChoosePlan(RecoveredMapChecker checker)
     {
         try
         {
-            return MonitorRecoveryPlan.Create(saved, mapFinder.Newest, mapFinder.Found)!;
+            return checker.CreatePlan(sources.Trusted)!;
+        }
+        catch (UnconfirmedMapException e)
+        {
+            throw new MonitorStartupException(
+                ErrorCode.ConfirmationRequired,
+                $"{e.Message}. Either some sources are outdated, or a thief has forged maps. Nothing was changed; "
+                    + "pass --trust NAME for a source that has those maps and whose key is safe, "
+                    + "or --skip NAME for each OSD whose key may be stolen"
+            );
         }
         catch (DivergentMapException e)
         {
@@ -439,16 +429,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
     }
 
-    /// <summary>
-    /// Prints which map each OSD has, and warns of what the recovery could not determine or preserve.
-    /// </summary>
-    private void PrintSearchResults(MonitorRecoveryPlan plan, LatestMapFinder mapFinder)
+    /// <summary>Warns of what the recovery could not determine or preserve.</summary>
+    private void PrintWarnings(MonitorRecoveryPlan plan, LatestMapFinder mapFinder)
     {
-        foreach ((string where, MapVersion map) in mapFinder.Found)
-        {
-            output.WriteLine($"{where} has map epoch {map.Epoch}");
-        }
-
         string[] missing = [.. mapFinder.GetUnreachableOsds(plan.Map)];
         if (missing.Length > 0)
         {

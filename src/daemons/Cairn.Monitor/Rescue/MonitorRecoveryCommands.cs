@@ -30,6 +30,13 @@ internal static class MonitorRecoveryCommands
         Description = "OSD to ignore, such as osd.3. Can be repeated.",
     };
 
+    private static readonly Option<string[]> Trusted = new("--trust")
+    {
+        Description =
+            "OSD or --map file to believe if it has the newest map and other sources do not, such as osd.3. "
+            + "Can be repeated.",
+    };
+
     private static readonly Option<bool> WithoutOsds = new("--without-osds")
     {
         Description = "Continue from the saved map without querying any OSD for a newer one.",
@@ -49,21 +56,15 @@ internal static class MonitorRecoveryCommands
             + "Encrypted OSDs may then be unable to start again, and S3 keys and backup targets may be unusable.",
     };
 
-    private static readonly Option<string?> ConfirmAccess = new("--confirm-access")
-    {
-        Description =
-            "Accept the changes to rights and keys that an earlier attempt has listed, by the digest that it has printed.",
-    };
-
     private static readonly Option[] CommonOptions =
     [
         Osds,
         Maps,
         Skipped,
+        Trusted,
         WithoutOsds,
         RecoveryKeys,
         AllowLostSecrets,
-        ConfirmAccess,
     ];
 
     /// <summary>Creates the commands that recover a lost quorum: restore, promote and rebuild.</summary>
@@ -80,14 +81,18 @@ internal static class MonitorRecoveryCommands
         string[] osds = parsed.GetValue(Osds) ?? [];
         string[] mapFiles = parsed.GetValue(Maps) ?? [];
         string[] skipped = parsed.GetValue(Skipped) ?? [];
+        string[] trusted = parsed.GetValue(Trusted) ?? [];
         string[] keyFiles = parsed.GetValue(RecoveryKeys) ?? [];
 
         string[] mapPaths = [.. mapFiles.Select(KernelPath.ResolveParents)];
+        IEnumerable<string> trustedNames = trusted.Select(name =>
+            mapFiles.Contains(name) ? KernelPath.ResolveParents(name) : name
+        );
         return new RecoverySources(osds, mapPaths, [.. skipped], parsed.GetValue(WithoutOsds))
         {
             RecoveryKeys = [.. keyFiles.Select(KernelPath.ResolveParents).Select(RecoveryKey.Read)],
             AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
-            ConfirmedAccess = parsed.GetValue(ConfirmAccess),
+            Trusted = [.. trustedNames],
         };
     }
 
@@ -191,6 +196,6 @@ internal sealed record RecoverySources(string[] Osds, string[] Files, HashSet<st
     /// <summary>Whether to continue although some secrets cannot be unsealed.</summary>
     public bool AllowLostSecrets { get; init; }
 
-    /// <summary>The digest of the rights and keys that the administrator has reviewed, or null.</summary>
-    public string? ConfirmedAccess { get; init; }
+    /// <summary>The names of the OSDs, and the paths of the files, whose maps the administrator believes.</summary>
+    public HashSet<string> Trusted { get; init; } = [];
 }

@@ -7,6 +7,7 @@ using Cairn.Hosting;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
@@ -49,8 +50,12 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             Epoch = map.Epoch.Value,
             Digest = map.Digest,
             Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
-            AccessDigest = request.WithAccessDigest ? new AccessSummary(map, SHA256.HashData).Digest : "",
         };
+        if (request.WithHashes)
+        {
+            reply.Hashes.AddRange(MapHashes.Compute(daemon.WalkMapsBackFrom(map), SHA256.HashData));
+        }
+
         return Task.FromResult(reply);
     }
 

@@ -34,32 +34,37 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
     private long _fullMapBytes;
     private long _incrementalBytes;
 
-    /// <summary>Reads the newest map, by applying the stored incrementals to the stored full map.</summary>
+    /// <summary>Reads the newest map.</summary>
     /// <returns>Null if the store contains no map, as when the OSD has never started.</returns>
     /// <exception cref="MapFormatException">The stored data is not a valid map.</exception>
-    public static OsdMap? ReadNewest(IObjectCatalog catalog)
+    public static OsdMap? ReadNewest(IObjectCatalog catalog) => ReadMaps(catalog).LastOrDefault();
+
+    /// <summary>Reads the stored full map, and then each map that results from a stored incremental.</summary>
+    /// <inheritdoc cref="ReadNewest" path="/exception"/>
+    public static IEnumerable<OsdMap> ReadMaps(IObjectCatalog catalog)
     {
         if (!catalog.CollectionExists(MetaCollection))
         {
-            return null;
+            yield break;
         }
 
         // The digest of the full map is stored together with that map, so without a digest there is no map.
         byte[]? digest = catalog.GetMeta(MetaCollection, DigestKey);
         if (digest is null)
         {
-            return null;
+            yield break;
         }
 
         byte[] fullMap = ReadFullMap(catalog);
         IEnumerable<byte[]> incrementals = ReadValues(catalog, IncrementalKeys);
         OsdMap map = OsdMap.Decode(fullMap, BitConverter.ToUInt64(digest));
+        yield return map;
+
         foreach (byte[] incremental in incrementals)
         {
             map = map.Apply(OsdMapIncremental.Decode(incremental));
+            yield return map;
         }
-
-        return map;
     }
 
     /// <summary>Reads the newest map and the stored maps before it.</summary>

@@ -61,6 +61,17 @@ internal sealed class SharedMapCache
         }
     }
 
+    /// <summary>Returns a map, and then each earlier one that is cached.</summary>
+    public IEnumerable<OsdMap> WalkBackFrom(OsdMap newest)
+    {
+        OsdMap? map = newest;
+        while (map is not null)
+        {
+            yield return map;
+            map = Find(new Epoch(map.Epoch.Value - 1));
+        }
+    }
+
     /// <summary>
     /// Encodes the cached maps as one full map followed by incrementals. The oldest maps are omitted if they do not all
     /// fit in a message.
