@@ -130,7 +130,7 @@ internal sealed class CrushTarget : FuzzTarget
     /// A rule with huge counts runs until the mapper's work limit, which is slow enough to take most of the fuzzer's
     /// time. The monitors refuse such rules.
     /// </summary>
-    private static bool IsQuick(CrushTunables tunables, CrushRule rule)
+    public static bool IsQuick(CrushTunables tunables, CrushRule rule)
     {
         IEnumerable<int> counts = rule
             .Steps.Where(static step => step.Op != CrushOp.Take)

@@ -27,17 +27,8 @@ internal sealed class MapTarget : FuzzTarget
 
     public static void CheckIsUsable(OsdMap map)
     {
-        byte[] encoded = map.Encode();
-        RequireSameEncoding("the map", encoded, OsdMap.Decode(encoded).Encode());
-
-        foreach (Pool pool in map.Pools.Values)
-        {
-            map.MapPg(map.ObjectToPg(pool.Id, "namespace", "object"));
-            for (uint seed = 0; seed < Math.Min(pool.PgNum, MappedPgsPerPool); seed++)
-            {
-                map.MapPg(new PgId(pool.Id, seed));
-            }
-        }
+        CheckRoundTrip(map);
+        PlaceObjects(map);
     }
 
     /// <summary>
@@ -86,8 +77,33 @@ internal sealed class MapTarget : FuzzTarget
             return false;
         }
 
-        CheckIsUsable(map);
+        CheckRoundTrip(map);
+
+        // Only the monitors create maps, and the target "commands" places objects with every rule that they accept.
+        if (map.Crush.Rules.Values.All(rule => CrushTarget.IsQuick(map.Crush.Tunables, rule)))
+        {
+            PlaceObjects(map);
+        }
+
         return true;
+    }
+
+    private static void CheckRoundTrip(OsdMap map)
+    {
+        byte[] encoded = map.Encode();
+        RequireSameEncoding("the map", encoded, OsdMap.Decode(encoded).Encode());
+    }
+
+    private static void PlaceObjects(OsdMap map)
+    {
+        foreach (Pool pool in map.Pools.Values)
+        {
+            map.MapPg(map.ObjectToPg(pool.Id, "namespace", "object"));
+            for (uint seed = 0; seed < Math.Min(pool.PgNum, MappedPgsPerPool); seed++)
+            {
+                map.MapPg(new PgId(pool.Id, seed));
+            }
+        }
     }
 
     private static IEnumerable<uint> GetUsedFields(IMessage message)
