@@ -50,7 +50,7 @@ IDLE_PRIORITY = ["nice", "-n", "19"]
 # The in-process tests use the settings of collect_garbage_rarely and use_huge_pages in lib.sh. The process tests do
 # not, because their daemons would inherit them.
 FAST_HEAP = ["env", "DOTNET_GCgen0size=8000000", f"LD_PRELOAD={os.environ.get('HUGE_PAGE_LIBRARY', '')}"]
-# The tests make thousands of TLS connections within this host, and use OpenSSL's own defaults for them. A host's
+# The regular tests make many TLS connections within this host, and use OpenSSL's own defaults for them. A host's
 # configuration may prefer a curve such as P-384, with which a handshake takes several times as long in OpenSSL 3.0.
 DEFAULT_TLS = ["env", f"OPENSSL_CONF={os.devnull}"]
 # The filters that select tests by their [Soak] attribute.
@@ -245,7 +245,9 @@ def run_project(name, options):
     if filters and filters != REGULAR_TESTS:
         # A selection may match nothing in some of the projects.
         command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
-    result = execute(name, DEFAULT_TLS + command + filters, directory)
+    if filters == REGULAR_TESTS:
+        command = DEFAULT_TLS + command
+    result = execute(name, command + filters, directory)
     return finish_project(result)
 
 
