@@ -107,7 +107,7 @@ public sealed class FairClientQueueTests
 
         _queue.TryAdmit(Greedy, 0, EndUs);
         Assert.Equal(20, CountStarted(Modest));
-        Assert.Equal(4, CountStarted(Greedy));
+        Assert.Equal(2, CountStarted(Greedy));
 
         int CountStarted(Credential client)
         {

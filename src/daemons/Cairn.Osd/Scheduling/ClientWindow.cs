@@ -13,8 +13,8 @@ internal sealed class ClientWindow
 
     public const long MaxBytes = 8 << 20;
 
-    /// <summary>This many small requests can still share their commits.</summary>
-    private const int MinRequests = 4;
+    /// <summary>Two small writes can still share a commit. More of them would halve the rate of a client that waits for each reply.</summary>
+    private const int MinRequests = 2;
 
     private const long PeriodUs = 250_000;
 

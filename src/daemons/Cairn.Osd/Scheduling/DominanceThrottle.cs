@@ -51,7 +51,7 @@ internal sealed class DominanceThrottle
     public long GetRequestPauseUs(long nowUs) => GetLevel(nowUs) * RequestPauseUs;
 
     /// <summary>Returns the time from the start of a dominant client's request until it is due to start the next.</summary>
-    /// <param name="bytes">The size of the request and of its reply.</param>
+    /// <param name="bytes">The data that the request has written and returned.</param>
     /// <param name="latencyUs">The time that the request took.</param>
     /// <param name="nowUs">The current time.</param>
     /// <returns>0 if the request needs no pause.</returns>

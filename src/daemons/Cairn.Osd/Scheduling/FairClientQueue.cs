@@ -197,7 +197,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
 
     /// <summary>Accounts for a request that was added to its client's window, and has been answered.</summary>
     /// <param name="client">The request's client.</param>
-    /// <param name="bytes">The size of the request and of its reply.</param>
+    /// <param name="bytes">The data that the request has written and returned.</param>
     /// <param name="fromUs">The time at which the request started.</param>
     /// <param name="toUs">The time at which its reply was ready.</param>
     public void OnCompleted(Credential client, long bytes, long fromUs, long toUs)

@@ -51,7 +51,7 @@ internal sealed class ClientReplySender(
         ChargeIfOversized(request, reservedBytes, replyBytes, nowUs);
         if (request.WindowEntry is not null)
         {
-            long bytes = request.Payload.Length + replyBytes;
+            long bytes = request.GetLoadBytes(replyBytes);
             fairQueue.OnCompleted(request.Connection.Credential, bytes, request.StartedUs, nowUs);
         }
 

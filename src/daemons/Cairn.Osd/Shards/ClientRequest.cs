@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Cairn.Messaging.DataPlane;
+using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Scheduling;
 using Cairn.Pg.Clients;
@@ -12,6 +13,9 @@ namespace Cairn.Osd.Shards;
 internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffer payload, long arrivedUs)
     : IPendingItem
 {
+    /// <summary>A step that changes data costs the store at least as much as writing this many bytes.</summary>
+    private const int BlockBytes = 4 << 10;
+
     public OsdOp Op { get; } = op;
 
     public IFrameSink Connection { get; } = connection;
@@ -57,6 +61,41 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
 
     /// <summary>Whether the request has been answered, rejected or parked.</summary>
     public bool IsReleased { get; set; }
+
+    /// <summary>Returns how many bytes the operation writes by repeating a pattern from its payload.</summary>
+    public int GetRepeatedBytes()
+    {
+        // A plain write is the common case, and skips the allocations of the query below.
+        if (Op.Steps is [WriteOp])
+        {
+            return 0;
+        }
+
+        // The reply size of a write-same step is the length that it writes.
+        long bytes = Op.Steps.OfType<WriteSameOp>().Sum(static step => step.ReplyBytes);
+        return (int)Math.Min(bytes, ObjectLimits.MaxWriteSameBytes);
+    }
+
+    /// <summary>
+    /// Returns the load that the answered request has caused, as a number of bytes. A small payload can cause much load,
+    /// if it is repeated or is scattered over many blocks.
+    /// </summary>
+    public long GetLoadBytes(long replyBytes)
+    {
+        const StepTraits ChangesData = StepTraits.Writes | StepTraits.UsesData;
+        long touchedBytes = 0;
+        for (int i = 0; i < Op.Steps.Count; i++)
+        {
+            if (Op.Steps[i].Traits.HasFlag(ChangesData))
+            {
+                touchedBytes += BlockBytes;
+            }
+        }
+
+        long repeatedBytes = touchedBytes > 0 ? GetRepeatedBytes() : 0;
+        long writtenBytes = Math.Max(Payload.Length + repeatedBytes, touchedBytes);
+        return writtenBytes + replyBytes;
+    }
 
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
     public ListOpsReply.Types.Op Describe(string state, long nowMs) =>

@@ -260,20 +260,6 @@ internal sealed class RequestDispatcher(
     private static bool KeepsLeaseAlive(OsdOp op) =>
         op.Steps.Count == 1 && op.Steps[0].Traits.HasFlag(StepTraits.KeepsAlive);
 
-    /// <summary>Returns how many bytes an operation writes by repeating a pattern from its payload.</summary>
-    private static int GetRepeatedBytes(OsdOp op)
-    {
-        // A plain write is the common case, and skips the allocations of the query below.
-        if (op.Steps is [WriteOp])
-        {
-            return 0;
-        }
-
-        // The reply size of a write-same step is the length that it writes.
-        long bytes = op.Steps.OfType<WriteSameOp>().Sum(static step => step.ReplyBytes);
-        return (int)Math.Min(bytes, Objects.ObjectLimits.MaxWriteSameBytes);
-    }
-
     /// <summary>Starts a scheduled request, and charges its client if the request may be expensive.</summary>
     private void StartRequest(ClientRequest request)
     {
@@ -292,8 +278,8 @@ internal sealed class RequestDispatcher(
     /// <summary>Whether an operation overtakes the other requests of its client.</summary>
     private bool MustNotWait(OsdOp op)
     {
-        // The writes that a snapshot has paused may fill their client's window until this operation releases them.
-        if (op.Steps is [ResumeOp])
+        // The writes that a snapshot has paused may fill their client's window until it has paused and resumed all PGs.
+        if (op.Steps is [PauseOp or ResumeOp])
         {
             return true;
         }
@@ -464,5 +450,5 @@ internal sealed class RequestDispatcher(
     /// counted anyway, clients that retry would keep the store full.
     /// </summary>
     private int EstimateStoredBytes(ClientRequest request) =>
-        space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(request.Op);
+        space.IsFull ? 0 : request.Payload.Length + request.GetRepeatedBytes();
 }
