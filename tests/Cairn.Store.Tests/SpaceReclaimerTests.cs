@@ -213,6 +213,47 @@ public sealed class SpaceReclaimerTests
         }
     }
 
+    /// <summary>The cleaner starts when few slots are free, so it must not count on slots for which there is no room.</summary>
+    [Fact]
+    public async Task An_index_beyond_its_share_takes_slots_before_the_device_is_full()
+    {
+        const int BlockBytes = 4096;
+        const int Blocks = 1024;
+        const int BlocksPerWrite = 16;
+        StoreOptions options = Options with { CapacityBytes = 30 << 20, MaxWalBytes = 2 << 20 };
+        FaultDevice.Create(_storage).Dispose();
+        DeviceStorage Open() => new(_storage.Open(FaultDevice.Name, create: false));
+        ObjectStore.Create(Open(), TemporaryStore.Identity, options);
+        DeviceStorage device = Open();
+        await using ObjectStore store = ObjectStore.Open(device, options);
+        await Submit(store, new CreateCollection());
+        Random random = new(1);
+        for (int key = 0; key < 100; key++)
+        {
+            await Submit(store, new SetOmap(Id, $"{key}", new byte[100 << 10]));
+        }
+
+        await store.CheckpointAsync().WaitAsync(Hang.Limit);
+        long indexBytes = store.Engine.Manifest.RunBytes;
+        lock (store.Engine.StoreLock)
+        {
+            store.Engine.Segments.RefreshAvailableSlots();
+            long slotBytes = (long)store.Engine.Segments.SlotCount * options.SegmentBytes;
+            Assert.InRange(slotBytes, 0, device.CapacityBytes - indexBytes);
+        }
+
+        // The overwrites add up to twice the size of the device.
+        for (long written = 0; written < 2 * device.CapacityBytes; written += BlocksPerWrite * BlockBytes)
+        {
+            IEnumerable<ulong> offsets = Enumerable
+                .Range(0, BlocksPerWrite)
+                .Select(_ => (ulong)random.Next(Blocks) * BlockBytes);
+            await Submit(store, [.. offsets.Select(static offset => new WriteData(Id, offset, new byte[BlockBytes]))]);
+        }
+
+        Assert.False(store.Failed.IsCompleted);
+    }
+
     /// <summary>The removed records are a small part of the index by count, and most of it by size.</summary>
     [Theory]
     [InlineData(0.6)]

@@ -61,7 +61,7 @@ internal sealed class SlotPool(IBlockStorage storage, int segmentBytes, int slot
     /// <summary>The current number of slots, which is lower than planned if the file system lacks space.</summary>
     public int SlotCount => _slotsAvailable;
 
-    /// <summary>Whether other processes have consumed file system space that was planned for this store.</summary>
+    /// <summary>Whether other processes or the index have consumed space that was planned for segments.</summary>
     public bool IsLowOnSpace => _slotsAvailable < PlannedSlots;
 
     /// <summary>The number of slots that have a file or are in use.</summary>
@@ -126,7 +126,18 @@ internal sealed class SlotPool(IBlockStorage storage, int segmentBytes, int slot
     /// <summary>Those of the lowest free slots that have been written before.</summary>
     public IEnumerable<int> PrewrittenFreeSlots => _free.Take(MaxSearchedSlots).Where(slot => this[slot].IsPrewritten);
 
-    private long FileSystemFreeBytes => Math.Max(0, storage.FreeBytes - otherBytes);
+    /// <summary>
+    /// The space for further segment files. Other processes may have taken it from a file system, and an index that has
+    /// outgrown its share may have taken it from a device.
+    /// </summary>
+    private long FileSystemFreeBytes
+    {
+        get
+        {
+            long freeBytes = Math.Min(storage.FreeBytes - otherBytes, storage.UnallocatedBytes);
+            return Math.Max(0, freeBytes);
+        }
+    }
 
     /// <summary>The segment in a slot. The pool grows to include the slot if necessary.</summary>
     public Segment this[int slot]
