@@ -44,6 +44,20 @@ public sealed class DeviceGrowthTests
     }
 
     [Fact]
+    public async Task Data_can_take_88_percent_of_a_large_device()
+    {
+        const long DeviceBytes = 250_000_000_000;
+        const double FullRatio = 0.95;
+        using var device = new TestDevice(DeviceBytes);
+        ObjectStore.Create(device.Directory, TemporaryStore.Identity, new StoreOptions { BlockDevice = device.Device });
+        DeviceStorage storage = new(new WholeDevice(new RawDevice(device.Device))) { IsDedicated = true };
+
+        await using ObjectStore store = ObjectStore.Open(storage, new StoreOptions());
+
+        Assert.InRange(store.Usage.TotalBytes * FullRatio / DeviceBytes, 0.88, FullRatio);
+    }
+
+    [Fact]
     public async Task A_store_in_a_block_file_keeps_its_configured_size()
     {
         using var place = new TestDevice(0);
@@ -117,5 +131,23 @@ public sealed class DeviceGrowthTests
                 .Add(new WriteData(new ObjectId(1, "", $"o{number}"), 0, data));
             await store.SubmitAsync(Pg, transaction, CancellationToken.None);
         }
+    }
+
+    /// <summary>A sparse file that, like a real device, is not limited by the free space of a file system.</summary>
+    private sealed class WholeDevice(RawDevice file) : IBlockFile
+    {
+        public string Name => file.Name;
+
+        public long Length => file.Length;
+
+        public void Allocate(long offset, long length) { }
+
+        public void Read(long offset, Span<byte> buffer) => file.Read(offset, buffer);
+
+        public void Write(long offset, ReadOnlySpan<byte> data) => file.Write(offset, data);
+
+        public void Sync() => file.Sync();
+
+        public void Dispose() => file.Dispose();
     }
 }

@@ -15,6 +15,15 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>The reserve is at most this fraction of the units.</summary>
     private const int ReserveDivisor = 64;
 
+    /// <summary>The room for spare WAL files and for the tables that a merge is writing.</summary>
+    private const long WorkingSpaceBytes = 512L << 20;
+
+    /// <summary>This fraction of the device is for obsolete records of the index, which remain until they are merged.</summary>
+    private const int ObsoleteIndexDivisor = 128;
+
+    /// <summary>The space beyond the capacity is at most this fraction of a small device.</summary>
+    private const int MaxMarginDivisor = 16;
+
     private readonly DeviceLabel _label;
     private readonly DeviceDirectory _directory;
     private readonly ImmutableSortedDictionary<string, DeviceInode>.Builder _files;
@@ -90,8 +99,17 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>Whether the store has the whole device, instead of a block file of a configured size.</summary>
     public bool IsDedicated { get; init; }
 
-    /// <remarks>Spare WAL files and tables that are being merged need space beyond the capacity.</remarks>
-    public long? DeviceCapacityBytes => IsDedicated ? CapacityBytes / 16 * 15 : null;
+    public long? DeviceCapacityBytes => IsDedicated ? CapacityBytes - MarginBytes : null;
+
+    /// <summary>The space that the WAL and the index need beyond the capacity of a store on a whole device.</summary>
+    private long MarginBytes
+    {
+        get
+        {
+            long neededBytes = WorkingSpaceBytes + (CapacityBytes / ObsoleteIndexDivisor);
+            return Math.Min(neededBytes, CapacityBytes / MaxMarginDivisor);
+        }
+    }
 
     private int ReserveUnits => Math.Min(_layout.Units / ReserveDivisor, MaxReserveBytes / _layout.UnitBytes);
 
