@@ -7,7 +7,7 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>Tests commits and small reads through the caller's ring.</summary>
+/// <summary>Tests commits and reads through the caller's ring.</summary>
 public sealed class RingTests
 {
     private static readonly PgId Pg = new(1, 0);
@@ -117,6 +117,59 @@ public sealed class RingTests
             );
             Assert.Equal(Data.AsMemory(offset, length), read!.Memory);
         }
+    }
+
+    [Theory]
+    [InlineData(0, 256 << 10, 1)]
+    [InlineData(8192, 160 << 10, 1)]
+    [InlineData(100, 160 << 10, 0)]
+    public async Task A_large_read_takes_one_operation_of_the_ring_if_it_is_aligned(
+        int offset,
+        int length,
+        int ringReads
+    )
+    {
+        await using ObjectStore store = await OpenAsync(new FaultStorage());
+        FaultRing ring = new();
+
+        using StoreBuffer? read = await ReadAsync(store, ring, offset, length);
+
+        Assert.Equal(Data.AsMemory(offset, length), read!.Memory);
+        Assert.Equal(ringReads, ring.Reads);
+    }
+
+    [Fact]
+    public async Task A_large_read_through_the_ring_reports_a_flipped_bit()
+    {
+        FaultStorage disk = new();
+        await using ObjectStore store = await OpenAsync(disk);
+        FaultRing ring = new();
+        (_, FaultInode segment) = disk.Names.Single(static file => StartsWithData(file.Value));
+        segment.Flip(bit: (Data.Length - 1) * 8);
+
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => ReadAsync(store, ring, offset: 0, Data.Length));
+
+        Assert.Equal(1, ring.Reads);
+    }
+
+    [Fact]
+    public async Task A_large_read_that_fails_on_the_ring_is_repeated()
+    {
+        FaultStorage disk = new();
+        await using ObjectStore store = await OpenAsync(disk);
+        FaultRing ring = new();
+        disk.Fault = static (call, name) =>
+        {
+            if (call == DiskCall.Read && DiskRing.Current is not null)
+            {
+                throw new IOException($"{name}: injected");
+            }
+        };
+
+        using StoreBuffer? read = await ReadAsync(store, ring, offset: 0, Data.Length);
+
+        Assert.Equal(Data, read!.Memory);
+        Assert.Equal(1, ring.Reads);
     }
 
     [Fact]
@@ -274,6 +327,21 @@ public sealed class RingTests
         new StoreTransaction()
             .Add(new SetMeta("n", BitConverter.GetBytes(number)))
             .Add(new SetMeta("padding", Data[..3000]));
+
+    private static Task<StoreBuffer?> ReadAsync(ObjectStore store, FaultRing ring, int offset, int length) =>
+        ring.RunOnLoop(() => store.ReadAsync(Pg, Id, (ulong)offset, length, CancellationToken.None).AsTask());
+
+    private static bool StartsWithData(FaultInode file)
+    {
+        if (file.Length < Data.Length)
+        {
+            return false;
+        }
+
+        byte[] content = new byte[Data.Length];
+        file.Read(0, content);
+        return content.SequenceEqual(Data);
+    }
 
     private static Task<ObjectStore> OpenAsync(FaultStorage disk)
     {

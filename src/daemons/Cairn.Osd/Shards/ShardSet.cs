@@ -19,7 +19,7 @@ internal sealed class ShardSet
     public PgShardTracker Progress { get; private set; } = new(1);
 
     /// <summary>
-    /// A description of how small reads and commits are issued, including the reason if io_uring is not used.
+    /// A description of how reads and commits are issued, including the reason if io_uring is not used.
     /// </summary>
     public string DiskIo { get; private set; } = "";
 

@@ -103,6 +103,50 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return continuesLastRange || IsBlockCached(piece.File, piece.Extent.Position, scratch);
     }
 
+    /// <summary>Returns the one I/O that reads all pieces directly into the result, or null if that takes more.</summary>
+    /// <param name="pieces">The pieces.</param>
+    /// <param name="pinnedResult">The result buffer with its spare space. It must stay at its address.</param>
+    /// <param name="count">The number of bytes requested.</param>
+    public static unsafe BlockRead? PlanSingleRead(List<ExtentRead> pieces, Span<byte> pinnedResult, int count)
+    {
+        ExtentRead first = pieces[0];
+        if (!CanReadIntoResult(first, pinnedResult, count))
+        {
+            return null;
+        }
+
+        Run run = FindZeroCopyRun(pieces, first: 0, pinnedResult, count);
+        if (run.Last < pieces.Count - 1)
+        {
+            return null;
+        }
+
+        fixed (byte* destination = pinnedResult.Slice(first.ResultOffset, run.Length))
+        {
+            return new BlockRead(first.File, run.From, new IoBuffer(destination, run.Length));
+        }
+    }
+
+    /// <summary>Verifies pieces that the caller has read directly into the result.</summary>
+    /// <returns>False if a piece does not match its checksums.</returns>
+    public static bool TryVerifyInResult(List<ExtentRead> pieces, ReadOnlySpan<byte> result, object source)
+    {
+        ReadContext context = new(source);
+        try
+        {
+            foreach (ExtentRead piece in pieces)
+            {
+                VerifyChecksums(piece, result.Slice(piece.ResultOffset, piece.Extent.StoredLength), context);
+            }
+
+            return true;
+        }
+        catch (ObjectCorruptException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Verifies a piece that the caller has read, and copies it into the result.</summary>
     /// <param name="read">The bytes read, starting at the piece's first stored byte.</param>
     /// <returns>False if the piece does not match its checksums.</returns>

@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Store.Catalog;
+using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Rings;
@@ -9,8 +10,9 @@ namespace Cairn.Store.Reading;
 /// <summary>
 /// Reads the pieces that are not in the store's memory, and decides which thread does so and which cache keeps them. A
 /// small read tries the kernel's page cache first, and then the caller's ring. A large read that will be sent may leave
-/// its data in the page cache. All other reads, and those that have failed on a ring, run on the thread pool. Whichever
-/// path finishes a read also unpins its segments.
+/// its data in the page cache. One that bypasses that cache uses the ring if its data is contiguous. All other reads,
+/// and those that have failed on a ring, run on the thread pool. Whichever path finishes a read also unpins its
+/// segments.
 /// </summary>
 internal sealed class StoredDataReader
 {
@@ -77,7 +79,9 @@ internal sealed class StoredDataReader
             return new ValueTask<StoreBuffer?>(read.Buffer);
         }
 
-        return new ValueTask<StoreBuffer?>(ReadOnThreadPool(read, mode));
+        bool isFirstLargeRead = mode == CacheMode.Random && !read.Onode.IsInPageCache && !read.MayBeRepeated;
+        Task<StoreBuffer?>? ringRead = isFirstLargeRead ? TryReadLargeViaRing(read) : null;
+        return new ValueTask<StoreBuffer?>(ringRead ?? ReadOnThreadPool(read, mode));
     }
 
     /// <summary>Starts reading pieces into the store's cache, on the thread pool. The caller holds the lock.</summary>
@@ -152,6 +156,35 @@ internal sealed class StoredDataReader
             OnRingReadCompleted(read, done, succeeded)
         );
         ringRead.Begin(ring, read.Pieces);
+        return done.Task;
+    }
+
+    /// <summary>
+    /// Submits a large read to the caller's ring. On the thread pool, it would block one of only a few threads, which
+    /// also encrypt and send the replies to earlier reads.
+    /// </summary>
+    /// <returns>Null if there is no ring with a free slot, or if the data takes more than one I/O.</returns>
+    private Task<StoreBuffer?>? TryReadLargeViaRing(PendingRead read)
+    {
+        DiskRing? ring = DiskRing.Current;
+        if (ring is null || ring.FreeReadSlots <= 0)
+        {
+            return null;
+        }
+
+        // The buffers of large reads come from a pool of pinned arrays.
+        BlockRead? request = DiskReader.PlanSingleRead(read.Pieces, read.Memory.Span, read.Count);
+        FileLocation? location = request?.Locate();
+        if (location is null || !_tracker.TryRegisterRingRead())
+        {
+            return null;
+        }
+
+        var done = new TaskCompletionSource<StoreBuffer?>();
+        var ringRead = new DirectRingRead(_disk, read, request!.Value, succeeded =>
+            OnRingReadCompleted(read, done, succeeded)
+        );
+        ringRead.Begin(ring, location.Value);
         return done.Task;
     }
 
