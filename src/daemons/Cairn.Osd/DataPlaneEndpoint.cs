@@ -202,10 +202,16 @@ internal sealed class DataPlaneEndpoint(
     {
         if (connection.Tag is null)
         {
-            long id = Interlocked.Increment(ref _lastConnectionId);
-            connection.Tag = new PeerConnection(id, () => connection.Close());
+            connection.Tag = CreatePeerConnection(connection);
             connection.MoveToEventLoop(shards.GetNextLoop());
         }
+    }
+
+    // This is a separate method so that its closure is allocated once for each connection, and not for each frame.
+    private PeerConnection CreatePeerConnection(DataConnection connection)
+    {
+        long id = Interlocked.Increment(ref _lastConnectionId);
+        return new PeerConnection(id, () => connection.Close());
     }
 
     /// <summary>Whether the connection's peer is of a kind that can send a frame.</summary>

@@ -16,6 +16,9 @@ internal sealed class PrefetchQueue(IObjectStore store, Shard shard)
     /// <summary>The held items of each PG, in the order of arrival. A queue is removed when it becomes empty.</summary>
     private readonly Dictionary<PgId, Queue<HeldItem>> _byPg = [];
 
+    /// <summary>The queues that have been removed. They are reused, because most hold only one item for one read.</summary>
+    private readonly Stack<Queue<HeldItem>> _spareQueues = [];
+
     /// <summary>The client requests that are held back.</summary>
     public IEnumerable<ClientRequest> Waiting
     {
@@ -42,7 +45,7 @@ internal sealed class PrefetchQueue(IObjectStore store, Shard shard)
         }
 
         ref Queue<HeldItem>? queue = ref CollectionsMarshal.GetValueRefOrAddDefault(_byPg, pg, out _);
-        queue ??= [];
+        queue ??= TakeEmptyQueue();
         queue.Enqueue(new HeldItem(work, loading));
 
         if (loading is not null)
@@ -74,10 +77,13 @@ internal sealed class PrefetchQueue(IObjectStore store, Shard shard)
         if (queue.Count == 0)
         {
             _byPg.Remove(pg);
+            _spareQueues.Push(queue);
         }
 
         return released.Work;
     }
+
+    private Queue<HeldItem> TakeEmptyQueue() => _spareQueues.TryPop(out Queue<HeldItem>? spare) ? spare : [];
 
     // The count is checked first so that the usual case, in which nothing is held, needs no lookup.
     private bool HasHeldItems(PgId pg) => _byPg.Count > 0 && _byPg.ContainsKey(pg);

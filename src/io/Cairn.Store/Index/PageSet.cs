@@ -155,9 +155,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// </summary>
     public void ReadMissing(Action onRead)
     {
-        PageRange[] missing = [.. _ranges.Where(static r => !r.IsRead)];
         DiskRing? ring = DiskRing.Current;
-        if (ring is null || !CanSubmit(ring, missing))
+        if (ring is null || !CanSubmitMissing(ring))
         {
             ReadMissingOnThreadPool(onRead);
             return;
@@ -181,6 +180,17 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// <summary>Submits the reads to a ring, and calls <paramref name="onRead"/> after the last one.</summary>
     private static void ReadViaRing(DiskRing ring, PageRange[] missing, Action onRead)
     {
+        if (missing is [PageRange only])
+        {
+            only.Read(ring, onRead);
+            return;
+        }
+
+        ReadSeveralViaRing(ring, missing, onRead);
+    }
+
+    private static void ReadSeveralViaRing(DiskRing ring, PageRange[] missing, Action onRead)
+    {
         // While the ring's own thread is busy, the commit thread polls it too, so the reads can complete concurrently.
         int unfinishedReads = missing.Length;
         Action onRangeRead = () =>
@@ -200,9 +210,10 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// <summary>Releases all pages. The set can be used again afterwards.</summary>
     public void Dispose() => Release(static _ => true);
 
-    private static bool CanSubmit(DiskRing ring, PageRange[] ranges) =>
-        ring.FreeReadSlots >= ranges.Length
-        && Array.TrueForAll(ranges, static r => !r.IsDirect && r.Request.Locate() is not null);
+    private bool CanSubmitMissing(DiskRing ring) =>
+        ring.FreeReadSlots >= CountMissing() && _ranges.TrueForAll(static r => r.IsRead || r.CanUseRing);
+
+    private int CountMissing() => _ranges.Count(static r => !r.IsRead);
 
     private static StoreFailedException CreateCorruptionException(IndexTable table, int page, Exception? readError)
     {
@@ -221,13 +232,21 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     private PageRange[] PrepareNextAttempt()
     {
         Release(static r => r.IsRead && !r.IsUsed);
+        HasMissing = false;
+
+        PageRange[] missing = new PageRange[CountMissing()];
+        int count = 0;
         foreach (PageRange range in _ranges)
         {
             range.IsUsed = false;
+            if (!range.IsRead)
+            {
+                missing[count] = range;
+                count++;
+            }
         }
 
-        HasMissing = false;
-        return [.. _ranges.Where(static r => !r.IsRead)];
+        return missing;
     }
 
     /// <summary>Returns the most recently added range that includes a page, or null.</summary>
@@ -283,9 +302,12 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
     private void Release(Predicate<PageRange> predicate)
     {
-        foreach (PageRange range in _ranges.FindAll(predicate))
+        foreach (PageRange range in _ranges)
         {
-            buffers.Return(range.Buffer);
+            if (predicate(range))
+            {
+                buffers.Return(range.Buffer);
+            }
         }
 
         _ranges.RemoveAll(predicate);
@@ -329,6 +351,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         public Span<byte> Bytes => buffer.Span[..(pages * BlockFrame.PageBytes)];
 
         public BlockRead Request => new(file, (long)page * BlockFrame.PageBytes, buffer.AsIoBuffer(Bytes.Length));
+
+        public bool CanUseRing => !isDirect && Request.Locate() is not null;
 
         /// <summary>Whether the read has ended, with or without an <see cref="Error"/>.</summary>
         public bool IsRead { get; set; }

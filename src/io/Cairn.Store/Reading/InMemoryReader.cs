@@ -114,7 +114,7 @@ internal sealed class InMemoryReader(EngineContext engine)
             }
             else if (!TryCopyStoredExtent(extent, target, mode))
             {
-                fromDisk ??= [];
+                fromDisk ??= new List<ExtentRead>(capacity: 1); // A small read usually has one piece.
                 fromDisk.Add(CreateDiskRead(extent, resultOffset + offsetInDestination));
             }
 

@@ -37,14 +37,9 @@ internal sealed class StoreView(EngineContext engine)
 
     public bool TryStat(PgId pg, ObjectId id, out ObjectStat stat)
     {
-        // Every operation calls this, so it is inlined by hand: the shared helper would allocate closures.
-        using (engine.StoreLock.Enter())
-        {
-            Onode? onode = engine.IndexReader.Query((engine.Catalog, pg, id), static s => s.Catalog.Find(s.pg, s.id));
-            stat = onode?.Stat ?? default;
-            engine.Catalog.TrimCache();
-            return onode is not null;
-        }
+        ObjectStat? found = Query<ObjectStat?>(pg, id, static onode => onode.Stat, defaultValue: null);
+        stat = found ?? default;
+        return found is not null;
     }
 
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length) =>
@@ -116,7 +111,8 @@ internal sealed class StoreView(EngineContext engine)
         return UsageTable.List(engine.IndexReader.Scan, table, query, max);
     }
 
-    public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Query(pg, id, onode => onode.GetXattr(name), null);
+    public byte[]? GetXattr(PgId pg, ObjectId id, string name) =>
+        Query(pg, id, name, static (onode, wanted) => onode.GetXattr(wanted), null);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>
         Query(pg, id, static onode => (IReadOnlyList<KeyValuePair<string, byte[]>>)[.. onode.Xattrs], []);
@@ -189,14 +185,31 @@ internal sealed class StoreView(EngineContext engine)
     }
 
     /// <summary>Runs a query on an object, or returns the default value if the object does not exist.</summary>
-    private T Query<T>(PgId pg, ObjectId id, Func<Onode, T> query, T defaultValue)
-    {
-        T QueryObject(Collection collection)
-        {
-            Onode? onode = engine.Catalog.Find(collection, id);
-            return onode is null ? defaultValue : query(onode);
-        }
+    private T Query<T>(PgId pg, ObjectId id, Func<Onode, T> query, T defaultValue) =>
+        Query(pg, id, query, static (onode, run) => run(onode), defaultValue);
 
-        return Query(pg, QueryObject, defaultValue);
+    /// <summary>
+    /// Runs a query that takes an argument on an object. Every operation runs several queries, and passing the argument
+    /// saves them a closure.
+    /// </summary>
+    private T Query<TArgument, T>(
+        PgId pg,
+        ObjectId id,
+        TArgument argument,
+        Func<Onode, TArgument, T> query,
+        T defaultValue
+    )
+    {
+        using (engine.StoreLock.Enter())
+        {
+            var state = (engine.Catalog, pg, id, argument, query, defaultValue);
+            T result = engine.IndexReader.Query(state, static s =>
+            {
+                Onode? onode = s.Catalog.Find(s.pg, s.id);
+                return onode is null ? s.defaultValue : s.query(onode, s.argument);
+            });
+            engine.Catalog.TrimCache();
+            return result;
+        }
     }
 }
