@@ -13,7 +13,7 @@ internal sealed class ClientWindow
 
     public const long MaxBytes = 8 << 20;
 
-    /// <summary>Two small writes can still share a commit. More of them would halve the rate of a client that waits for each reply.</summary>
+    /// <summary>This many small requests can still share their commits.</summary>
     private const int MinRequests = 2;
 
     private const long PeriodUs = 250_000;
