@@ -133,15 +133,25 @@ public sealed class GrpcClientLimiter
     internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
 
     /// <summary>Returns the pacer for a peer's connections, or null if they are read without a limit.</summary>
-    internal ReceivePacer? GetPacer(Credential peer)
-    {
-        // The other monitors forward the calls of all clients.
-        bool isPaced = IsThrottled && (IsLimited(peer) || peer.Name.IsOsd);
-        return isPaced ? _pacers.GetOrAdd(peer, key => new ReceivePacer(key.Name, RejectionLog, _time)) : null;
-    }
+    internal ReceivePacer? GetPacer(Credential peer) => IsPaced(peer) ? _pacers.GetOrAdd(peer, CreatePacer) : null;
 
     /// <summary>Rejects a call with a status that gRPC maps to Unavailable.</summary>
     public static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
+
+    private bool IsPaced(Credential peer)
+    {
+        if (!IsThrottled)
+        {
+            // The daemon accepts bulk data, but would refuse all of it from this peer.
+            return !HasCapabilities(peer);
+        }
+
+        // The other monitors forward the calls of all clients.
+        return IsLimited(peer) || peer.Name.IsOsd;
+    }
+
+    private ReceivePacer CreatePacer(Credential peer) =>
+        new(peer.Name, RejectionLog, _time) { IsExempt = () => !IsPaced(peer) };
 
     private static bool MatchesMethod(IReadOnlyList<string> methods, HttpContext call)
     {

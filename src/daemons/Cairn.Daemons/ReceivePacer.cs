@@ -26,6 +26,9 @@ internal sealed class ReceivePacer(EntityName peer, RejectionLog rejectionLog, T
     /// <summary>The time since the pacer's creation at which all bytes so far will have been paid off.</summary>
     private TimeSpan _paidOffAt;
 
+    /// <summary>Whether the key may currently send at any rate. That can change while its connections are open.</summary>
+    public Func<bool> IsExempt { get; init; } = static () => false;
+
     /// <summary>Whether less than a second's worth of the burst is left.</summary>
     public bool IsExhausted => GetDebt() > TimeSpan.FromSeconds(-1);
 
@@ -37,6 +40,11 @@ internal sealed class ReceivePacer(EntityName peer, RejectionLog rejectionLog, T
 
     private void Charge(long bytes)
     {
+        if (IsExempt())
+        {
+            return;
+        }
+
         lock (_gate)
         {
             TimeSpan now = time.GetElapsedTime(_createdTimestamp);
@@ -62,7 +70,7 @@ internal sealed class ReceivePacer(EntityName peer, RejectionLog rejectionLog, T
             return Task.CompletedTask;
         }
 
-        rejectionLog.RecordExcess(peer, "data sent to the monitors");
+        rejectionLog.RecordExcess(peer, "gRPC data");
         return Task.Delay(debt, time, cancellationToken);
     }
 
