@@ -1,5 +1,11 @@
+using System.Security.Cryptography;
 using Cairn.Admin.Auth;
 using Cairn.Client;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
+using Cairn.Maps.Auth;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
 using Cairn.Security;
 
 namespace Cairn.Admin.Tests;
@@ -11,6 +17,7 @@ namespace Cairn.Admin.Tests;
 public sealed class CaRotationTests
 {
     private const int RotationSteps = 3;
+    private const string Confirm = "--yes-i-really-mean-it";
 
     [Fact]
     public async Task The_second_step_waits_for_an_idle_client_but_not_for_a_running_one()
@@ -46,8 +53,7 @@ public sealed class CaRotationTests
         await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
         for (int step = 0; step < RotationSteps; step++)
         {
-            // A step is refused until the monitor has adopted the previous one, and waits only briefly for that.
-            await Hang.UntilAsync(() => cluster.TryCairnAsync("auth", "rotate-ca"), static run => run.ExitCode == 0);
+            await TakeStepAsync(cluster);
         }
 
         string keyFile = Path.Combine(cluster.DataDirectory, "tls", "mon.a.key");
@@ -57,6 +63,105 @@ public sealed class CaRotationTests
 
         Assert.Equal(key, await File.ReadAllTextAsync(keyFile));
     }
+
+    [Fact]
+    public async Task A_used_token_yields_no_certificate_from_a_later_CA()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
+        await cluster.CairnAsync("auth", "add", "client.idle", "mon", "allow r");
+        Token token = JoinTokens.ParseToken(await cluster.CairnAsync("auth", "token", "client.idle"));
+        using ECDsa key = ClusterCa.GenerateKey();
+        await CertificateClient.RedeemJoinTokenAsync(token, key, TimeProvider.System, CancellationToken.None);
+
+        await TakeStepAsync(cluster, Confirm);
+        await TakeStepAsync(cluster, Confirm);
+
+        // The holder of the token accepts the monitor's certificate from either CA.
+        TrustedCas both = TrustedCas.Read(Path.Combine(cluster.DataDirectory, "tls"));
+        token.TrustedCas.Clear();
+        token.TrustedCas.AddRange(both.Encode());
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(() =>
+            CertificateClient.RedeemJoinTokenAsync(token, key, TimeProvider.System, CancellationToken.None)
+        );
+        ErrorAssert.Mentions(refusal.Message, "already been used");
+    }
+
+    /// <summary>Follows steps 3 to 8 of the procedure in docs/threat-model.md.</summary>
+    [Fact]
+    public async Task A_forged_certificate_is_not_renewed_while_the_new_CA_key_is_kept_from_the_monitors()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
+        string monitorTls = Path.Combine(cluster.DataDirectory, "tls");
+        string thiefTls = CopyAdministratorFiles(cluster, "thief");
+        string newTls = CopyAdministratorFiles(cluster, "new-ca");
+        string[] asThief = ["-o", $"tls_dir={thiefTls}"];
+        string[] asOwner = ["-o", $"tls_dir={newTls}"];
+
+        await TakeStepAsync(cluster, [Confirm, .. asOwner]);
+        await TakeStepAsync(cluster, [Confirm, .. asOwner]);
+        await cluster.CairnAsync(["auth", "issue", "mon.a", "--since", "yesterday", Confirm, .. asOwner]);
+        await cluster.StopMonitorAsync();
+        Copy(newTls, monitorTls, "mon.a.crt", "mon.a.key", "ca.crt");
+        await cluster.StartMonitorAsync();
+        string[] issueAdministrator = ["auth", "issue", "client.admin", "--since", "yesterday", Confirm];
+        string issued = await cluster.CairnAsync([.. issueAdministrator, .. asOwner]);
+
+        // The thief forges a certificate that the latest lockout has not revoked, and asks for one from the new CA.
+        ForgeUnrevokedAdministrator(thiefTls, newTls);
+        await cluster.CairnAsync(["status", .. asThief]);
+        CliResult renewal = await cluster.TryCairnAsync(["auth", "renew", .. asThief]);
+        ErrorAssert.Mentions(renewal.Error, "cannot read the current CA key");
+
+        await TakeStepAsync(cluster, asOwner);
+        await cluster.StopMonitorAsync();
+        Copy(newTls, monitorTls, "ca.key");
+        await cluster.StartMonitorAsync();
+
+        CliResult lateRenewal = await cluster.TryCairnAsync(["auth", "renew", .. asThief]);
+        ErrorAssert.Printed(ErrorCode.CertificateUntrusted, lateRenewal.Error);
+        await cluster.CairnAsync(["auth", "renew", .. asOwner]);
+
+        // The owner recognizes its own certificate in the list by the ID that was printed when it was issued.
+        using EntityIdentity owner = EntityIdentity.Load(newTls, EntityName.Client("admin"));
+        string id = CredentialIds.Format(owner.Credential.KeyId);
+        Assert.Contains(id, issued);
+        Assert.Contains(id, await cluster.CairnAsync(["auth", "ls", .. asOwner]));
+    }
+
+    /// <summary>Signs a certificate with the old CA's key, and the generation of the owner's new certificate.</summary>
+    private static void ForgeUnrevokedAdministrator(string thiefTls, string ownerTls)
+    {
+        EntityName administrator = EntityName.Client("admin");
+        using EntityIdentity owner = EntityIdentity.Load(ownerTls, administrator);
+        Copy(ownerTls, thiefTls, "ca.crt");
+        using ClusterCa stolen = ClusterCa.Open(thiefTls, owner.TrustedCas.All[^1]);
+        stolen.Issue(thiefTls, new Credential(administrator, owner.Credential.Generation), TimeProvider.System);
+    }
+
+    /// <summary>Copies the CA and the administrator's key to a new directory, and returns that.</summary>
+    private static string CopyAdministratorFiles(InProcessCluster cluster, string name)
+    {
+        string source = Path.Combine(cluster.DataDirectory, "tls");
+        string target = Path.Combine(cluster.DataDirectory, name);
+        Directory.CreateDirectory(target);
+        Copy(source, target, "ca.crt", "ca.key", "client.admin.crt", "client.admin.key");
+        return target;
+    }
+
+    private static void Copy(string source, string target, params string[] files)
+    {
+        foreach (string file in files)
+        {
+            File.Copy(Path.Combine(source, file), Path.Combine(target, file), overwrite: true);
+        }
+    }
+
+    /// <summary>A step is refused until the monitor has adopted the previous one, and waits only briefly for that.</summary>
+    private static Task TakeStepAsync(InProcessCluster cluster, params string[] options) =>
+        Hang.UntilAsync(
+            () => cluster.TryCairnAsync(["auth", "rotate-ca", .. options]),
+            static run => run.ExitCode == 0
+        );
 
     /// <summary>Enrolls a client with a TLS directory of its own, and returns its configuration file.</summary>
     private static async Task<string> JoinAsync(InProcessCluster cluster, string client)

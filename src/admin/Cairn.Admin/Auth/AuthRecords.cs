@@ -18,7 +18,11 @@ public sealed record IssueOptions(
 
 /// <summary>The result of issuing a certificate, which is in ENTITY.crt and ENTITY.key in the directory.</summary>
 /// <param name="IsNew">False if a valid certificate already existed.</param>
-public sealed record IssuedCertificate(string Entity, string TlsDirectory, bool RevokedPrevious, bool IsNew);
+public sealed record IssuedCertificate(string Entity, string TlsDirectory, bool RevokedPrevious, bool IsNew)
+{
+    /// <summary>The <see cref="CertificateInfo.Id"/> of the new certificate, or null if none was issued.</summary>
+    public string? Id { get; init; }
+}
 
 /// <summary>The location of a certificate and its key: ENTITY.crt and ENTITY.key in the directory.</summary>
 public sealed record CertificateFiles(string Entity, string TlsDirectory);

@@ -31,6 +31,11 @@ internal static class CaRotation
 {
     private const string OverrideHint = "or pass --yes-i-really-mean-it to proceed anyway";
 
+    /// <summary>The usual advice would let the monitors renew the certificates that a thief has forged.</summary>
+    private const string TheftWarning =
+        "If the old CA key or a monitor's key may have been stolen, copy and renew nothing, "
+        + "and follow 'Recover from the theft of a monitor's key or the CA key' in the threat model instead.";
+
     /// <summary>Daemons learn of a step from the next map and renew their certificates within seconds.</summary>
     private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(3);
@@ -275,7 +280,8 @@ internal static class CaRotation
             wanted,
             $"Step 1 of 3 complete. Back up {monitors.Config.TlsDirectory}/ca.key "
                 + "and copy it to every monitor host that has the old key. "
-                + "On hosts without a long-running client, run 'cairn auth renew'. Then run this command again."
+                + "On hosts without a long-running client, run 'cairn auth renew'. Then run this command again. "
+                + TheftWarning
         );
     }
 
@@ -310,7 +316,8 @@ internal static class CaRotation
             new TrustedCaList { Current = existing.Next, Previous = existing.Current },
             "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. "
                 + "On hosts without a long-running client, run 'cairn auth renew' for each client; "
-                + "'cairn auth ls' shows which still need it. Then run this command again."
+                + "'cairn auth ls' shows which still need it. Then run this command again. "
+                + TheftWarning
         );
     }
 

@@ -5,6 +5,7 @@ using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
@@ -113,11 +114,11 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         await RedeemAndStoreAsync(keepingToken, key, outputDirectory, cancellationToken);
         if (revokingToken is null)
         {
-            return CreateResult(outputDirectory, revokedPrevious: false);
+            return CreateResult(outputDirectory, key, revokedPrevious: false);
         }
 
         await RevokePreviousAsync(outputDirectory, key, () => RedeemAsync(revokingToken, key, cancellationToken));
-        return CreateResult(outputDirectory, revokedPrevious: true);
+        return CreateResult(outputDirectory, key, revokedPrevious: true);
     }
 
     /// <summary>Redeems a join token, and writes the trusted CAs, the key and its certificate to a directory.</summary>
@@ -206,8 +207,14 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
     }
 
-    private IssuedCertificate CreateResult(string outputDirectory, bool revokedPrevious) =>
-        new($"{request.Entity}", outputDirectory, RevokedPrevious: revokedPrevious, IsNew: true);
+    private IssuedCertificate CreateResult(string outputDirectory, ECDsa key, bool revokedPrevious)
+    {
+        ulong keyId = Credential.GetKeyId(new PublicKey(key));
+        return new IssuedCertificate($"{request.Entity}", outputDirectory, revokedPrevious, IsNew: true)
+        {
+            Id = CredentialIds.Format(keyId),
+        };
+    }
 
     /// <summary>
     /// Takes the entity's lock file in a directory. That proves that the directory is writable before anything is
@@ -273,7 +280,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         if (options.Offline)
         {
             signer.Store(outputDirectory, oldGeneration);
-            return CreateResult(outputDirectory, revokedPrevious: false);
+            return CreateResult(outputDirectory, signer.Key, revokedPrevious: false);
         }
 
         return await TryIssueOnlineAsync(signer, trustedCas, outputDirectory, oldGeneration, cancellationToken);
@@ -302,7 +309,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         if (request.KeepOld && !areMonitorsAvailable)
         {
             signer.Store(outputDirectory, EstimateGeneration(replies, oldGeneration));
-            return CreateResult(outputDirectory, revokedPrevious: false);
+            return CreateResult(outputDirectory, signer.Key, revokedPrevious: false);
         }
 
         return await TryIssueRegisteredAsync(adminConnection, signer, outputDirectory, cancellationToken);
@@ -330,7 +337,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         signer.Store(outputDirectory, generation.Value);
         if (request.KeepOld)
         {
-            return CreateResult(outputDirectory, revokedPrevious: false);
+            return CreateResult(outputDirectory, signer.Key, revokedPrevious: false);
         }
 
         // Revoking assigns a new generation, the number by which revoked certificates are recognized. The callback
@@ -338,7 +345,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         await RevokePreviousAsync(outputDirectory, signer.Key, () =>
             RevokeAndSignAsync(adminConnection, signer, cancellationToken)
         );
-        return CreateResult(outputDirectory, revokedPrevious: true);
+        return CreateResult(outputDirectory, signer.Key, revokedPrevious: true);
     }
 
     /// <summary>Revokes the certificates of all other keys, and signs the new key with the new generation.</summary>

@@ -379,7 +379,7 @@ internal static class AuthCommands
             return [$"{file} exists and is valid"];
         }
 
-        string issued = $"issued {file} and {entity}.key";
+        string issued = $"issued {file} and {entity}.key, with the ID {certificate.Id}";
         if (!certificate.RevokedPrevious)
         {
             return [issued, "no certificates were revoked"];

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
@@ -318,10 +319,10 @@ internal sealed class CertificateIssuer(
             Epoch tokenEpoch = new(Math.Max(request.Epoch, 1));
             MonitorState state = await feed.WaitForEpochAsync(tokenEpoch, mapWait.Token);
 
-            // The token is identified by the hash of its encoded claim. The command ID depends only on that and the
-            // key, so a caller that retries after a lost reply finds the result of its first attempt.
+            // The token is identified by the hash of its encoded claim. A caller that retries after a lost reply gets
+            // the same command ID, and finds the result of its first attempt.
             ByteString tokenHash = JoinClaims.Hash(request.Claim);
-            ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
+            ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey, certificate.IssuerKeyId);
             RedemptionLookup lookup = new(feed, commandId);
             CommandResult? earlier = lookup.Find();
             if (earlier is not null)
@@ -441,11 +442,13 @@ internal sealed class CertificateIssuer(
 
     /// <summary>
     /// Derives the command ID from the token and the key, so that a caller whose reply was lost gets the same result
-    /// again.
+    /// again. The ID also depends on the CA, or a certificate that a rotation has locked out could be replaced that way.
     /// </summary>
-    private static ByteString GetRedeemCommandId(ByteString tokenHash, ByteString publicKey)
+    private static ByteString GetRedeemCommandId(ByteString tokenHash, ByteString publicKey, ulong issuerKeyId)
     {
-        byte[] hash = SHA256.HashData([.. tokenHash.Span, .. publicKey.Span]);
+        Span<byte> issuer = stackalloc byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(issuer, issuerKeyId);
+        byte[] hash = SHA256.HashData([.. tokenHash.Span, .. publicKey.Span, .. issuer]);
         return ByteString.CopyFrom(hash, 0, CommandIdBytes);
     }
 
