@@ -86,7 +86,7 @@ public sealed class CaRotationTests
         ErrorAssert.Mentions(refusal.Message, "already been used");
     }
 
-    /// <summary>Follows steps 3 to 8 of the procedure in docs/threat-model.md.</summary>
+    /// <summary>Follows steps 3 to 6 and 8 of the procedure in docs/threat-model.md.</summary>
     [Fact]
     public async Task A_forged_certificate_is_not_renewed_while_the_new_CA_key_is_kept_from_the_monitors()
     {
@@ -113,6 +113,7 @@ public sealed class CaRotationTests
         ErrorAssert.Mentions(renewal.Error, "cannot read the current CA key");
 
         await TakeStepAsync(cluster, asOwner);
+        await WaitUntilMonitorHasSavedLastStepAsync(cluster);
         await cluster.StopMonitorAsync();
         Copy(newTls, monitorTls, "ca.key");
         await cluster.StartMonitorAsync();
@@ -126,6 +127,15 @@ public sealed class CaRotationTests
         string id = CredentialIds.Format(owner.Credential.KeyId);
         Assert.Contains(id, issued);
         Assert.Contains(id, await cluster.CairnAsync(["auth", "ls", .. asOwner]));
+    }
+
+    private static Task WaitUntilMonitorHasSavedLastStepAsync(InProcessCluster cluster)
+    {
+        string path = Path.Combine(cluster.MonitorDataDirectory, EntityIdentity.RenewedFileName);
+        return Hang.UntilAsync(
+            () => File.ReadAllTextAsync(path),
+            static saved => saved.Contains($"# version {RotationSteps}", StringComparison.Ordinal)
+        );
     }
 
     /// <summary>Signs a certificate with the old CA's key, and the generation of the owner's new certificate.</summary>

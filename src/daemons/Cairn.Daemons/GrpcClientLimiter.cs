@@ -133,7 +133,12 @@ public sealed class GrpcClientLimiter
     internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
 
     /// <summary>Returns the pacer for a peer's connections, or null if they are read without a limit.</summary>
-    internal ReceivePacer? GetPacer(Credential peer) => IsPaced(peer) ? _pacers.GetOrAdd(peer, CreatePacer) : null;
+    /// <remarks>A key that is exempt gets one too, because it can be revoked while its connections are open.</remarks>
+    internal ReceivePacer? GetPacer(Credential peer)
+    {
+        bool isTrustedMonitor = peer.Name.Type == EntityType.Monitor && !IsPaced(peer);
+        return isTrustedMonitor ? null : _pacers.GetOrAdd(peer, CreatePacer);
+    }
 
     /// <summary>Rejects a call with a status that gRPC maps to Unavailable.</summary>
     public static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
@@ -142,7 +147,7 @@ public sealed class GrpcClientLimiter
     {
         if (!IsThrottled)
         {
-            // The daemon accepts bulk data, but would refuse all of it from this peer.
+            // The daemon accepts bulk data, but a peer without capabilities has none to send.
             return !HasCapabilities(peer);
         }
 

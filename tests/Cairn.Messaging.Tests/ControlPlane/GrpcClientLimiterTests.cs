@@ -44,7 +44,19 @@ public sealed class GrpcClientLimiterTests
         await ReceiveBurstAsync(pacer);
 
         Assert.False(pacer.IsExhausted);
-        Assert.Null(_limiter.GetPacer(Key));
+    }
+
+    [Fact]
+    public async Task The_limit_begins_for_an_open_connection_when_its_key_loses_its_capabilities()
+    {
+        _hasCapabilities = true;
+        ReceivePacer? pacer = _limiter.GetPacer(Key);
+        Assert.NotNull(pacer);
+
+        _hasCapabilities = false;
+        await ReceiveBurstAsync(pacer);
+
+        Assert.True(pacer.IsExhausted);
     }
 
     private static async Task ReceiveBurstAsync(ReceivePacer pacer)

@@ -33,8 +33,8 @@ internal static class CaRotation
 
     /// <summary>The usual advice would let the monitors renew the certificates that a thief has forged.</summary>
     private const string TheftWarning =
-        "If the old CA key or a monitor's key may have been stolen, copy and renew nothing, "
-        + "and follow 'Recover from the theft of a monitor's key or the CA key' in the threat model instead.";
+        "If the old CA key or a monitor's key may have been stolen, ignore this advice, "
+        + "and follow 'Recover from the theft of a monitor's key or the CA key' in the threat model.";
 
     /// <summary>Daemons learn of a step from the next map and renew their certificates within seconds.</summary>
     private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(20);

@@ -9,12 +9,12 @@ namespace Cairn.Monitor.State.Remedies;
 internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
 {
     private const string WithCaKey = "On a host with the CA key";
-    private const string OldCaKeyIsSecret = "the old CA key is still secret";
+    private const string NoKeyWasStolen = "the old CA key and the monitors' keys are still secret";
 
     public static Remedy RestoreCaKey() =>
         Safe(
             "Give a monitor access to the CA key",
-            Manually("If the previous CA key was stolen, first complete the thief's lockout"),
+            Manually("If you are locking out the thief of a CA's or a monitor's key, complete that first"),
             Manually("Restore ca.key to the TLS directory of a monitor's host"),
             Manually("On that host, let the monitor read it", "cairn-bootstrap-mon --id NAME"),
             WaitFor(WaitEvent.Retry, "Certificates are then renewed automatically")
@@ -76,14 +76,14 @@ internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
                         .Noting("For each client that does not run continuously"),
                     Run("auth rotate-ca").Noting(WithCaKey)
                 )
-                .If(OldCaKeyIsSecret),
-            Safe("Undo the rotation", Run("auth rotate-ca", Flag("--abort"))).If(OldCaKeyIsSecret),
+                .If(NoKeyWasStolen),
+            Safe("Undo the rotation", Run("auth rotate-ca", Flag("--abort"))).If(NoKeyWasStolen),
             Risky(
                     RemedyRisk.ReducesRedundancy,
                     "Replace every key",
                     Manually("Follow 'Recover from the theft of a monitor's key or the CA key' in the threat model")
                 )
-                .If("the old CA key may have been stolen"),
+                .If("the old CA key or a monitor's key may have been stolen"),
         ];
 
     public static IEnumerable<Remedy> ForUnencryptedNetwork() =>
