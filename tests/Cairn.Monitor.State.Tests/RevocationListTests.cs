@@ -385,6 +385,27 @@ public sealed class RevocationListTests
     }
 
     [Fact]
+    public void Revoking_a_token_also_revokes_another_that_has_the_same_ID()
+    {
+        CreateToken(keepsOld: false);
+        Maps.Wire.JoinTokenEntry first = _world.Map.Revocations.JoinTokens[0];
+        byte[] twinHash = first.TokenHash.ToByteArray();
+        twinHash[^1]++;
+        AuthCreateToken twin = new()
+        {
+            Token = new() { Entity = Web, TokenHash = Google.Protobuf.ByteString.CopyFrom(twinHash) },
+            DurationMs = 60_000,
+        };
+        _world.Command(new Command { AuthCreateToken = twin });
+        Assert.Equal([first.GetId(), first.GetId()], _world.Map.Revocations.JoinTokens.Select(static t => t.GetId()));
+
+        AuthRevokeOne revoke = new() { Entity = Web, TokenId = first.GetId() };
+        _world.Command(new Command { AuthRevokeOne = revoke });
+
+        Assert.Empty(_world.Map.Revocations.JoinTokens);
+    }
+
+    [Fact]
     public void Only_the_latest_revoked_certificates_stay_listed()
     {
         for (ulong key = 1; key <= 30; key++)

@@ -245,8 +245,10 @@ internal static class CertificateHandler
     private static ChangeResult RevokeToken(Draft draft, string entity, ulong id)
     {
         RevocationList revocations = draft.Map.Revocations;
-        JoinTokenEntry? token = revocations.JoinTokens.FirstOrDefault(t => t.Entity == entity && t.GetId() == id);
-        if (token is null)
+
+        // The creator of a token chooses its hash, so a thief can give several tokens the same ID.
+        bool IsNamed(JoinTokenEntry token) => token.Entity == entity && token.GetId() == id;
+        if (!revocations.JoinTokens.Any(IsNamed))
         {
             return ChangeResult.NotFound(
                 ErrorCode.NotFound,
@@ -254,7 +256,7 @@ internal static class CertificateHandler
             );
         }
 
-        revocations = revocations with { JoinTokens = revocations.JoinTokens.Remove(token) };
+        revocations = revocations with { JoinTokens = revocations.JoinTokens.RemoveAll(IsNamed) };
         draft.Map = draft.Map with { Revocations = revocations };
         return ChangeResult.Ok($"revoked join token {CredentialIds.Format(id)} for {entity}");
     }
