@@ -86,7 +86,7 @@ public sealed class CaRotationTests
         ErrorAssert.Mentions(refusal.Message, "already been used");
     }
 
-    /// <summary>Follows steps 3 to 6 and 8 of the procedure in docs/threat-model.md.</summary>
+    /// <summary>Follows steps 3 to 8 of the procedure in docs/threat-model.md.</summary>
     [Fact]
     public async Task A_forged_certificate_is_not_renewed_while_the_new_CA_key_is_kept_from_the_monitors()
     {
@@ -112,21 +112,59 @@ public sealed class CaRotationTests
         CliResult renewal = await cluster.TryCairnAsync(["auth", "renew", .. asThief]);
         ErrorAssert.Mentions(renewal.Error, "cannot read the current CA key");
 
+        Token planted = JoinTokens.ParseToken(
+            await cluster.CairnAsync(["auth", "token", "client.admin", "--keep-old", .. asThief])
+        );
+        string[] revokeOthers = ["auth", "revoke-others", Confirm, .. asOwner];
+        ErrorAssert.Printed(ErrorCode.Refused, (await cluster.TryCairnAsync(revokeOthers)).Error, "CA rotation");
+
         await TakeStepAsync(cluster, asOwner);
         await WaitUntilMonitorHasSavedLastStepAsync(cluster);
+        await cluster.CairnAsync(revokeOthers);
         await cluster.StopMonitorAsync();
         Copy(newTls, monitorTls, "ca.key");
         await cluster.StartMonitorAsync();
 
         CliResult lateRenewal = await cluster.TryCairnAsync(["auth", "renew", .. asThief]);
         ErrorAssert.Printed(ErrorCode.CertificateUntrusted, lateRenewal.Error);
+        using ECDsa thiefKey = ClusterCa.GenerateKey();
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(() =>
+            CertificateClient.RedeemJoinTokenAsync(planted, thiefKey, TimeProvider.System, CancellationToken.None)
+        );
+        ErrorAssert.Mentions(refusal.Message, "was revoked");
         await cluster.CairnAsync(["auth", "renew", .. asOwner]);
 
-        // The owner recognizes its own certificate in the list by the ID that was printed when it was issued.
+        // The ID that was printed for a certificate identifies it in the list.
         using EntityIdentity owner = EntityIdentity.Load(newTls, EntityName.Client("admin"));
         string id = CredentialIds.Format(owner.Credential.KeyId);
         Assert.Contains(id, issued);
         Assert.Contains(id, await cluster.CairnAsync(["auth", "ls", .. asOwner]));
+    }
+
+    [Fact]
+    public async Task Only_the_certificates_in_the_TLS_directory_survive_the_revocation_of_all_others()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
+        await JoinAsync(cluster, "client.app");
+        await cluster.CairnAsync("auth", "issue", "client.app", "--keep-old");
+        await cluster.CairnAsync("auth", "token", "client.admin", "--keep-old");
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
+
+        CliResult preview = await cluster.TryCairnAsync("auth", "revoke-others");
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, preview.Error, "client.admin, client.app");
+        RevokedKeyCounts counts = await admin.Auth.RevokeOthersAsync(confirm: true);
+
+        Assert.Equal(new RevokedKeyCounts(Certificates: 1, Tokens: 1, Kept: 3), counts);
+        using EntityIdentity kept = EntityIdentity.Load(admin.Auth.TlsDirectory, EntityName.Client("app"));
+        IReadOnlyList<ClientInfo> clients = await admin.Auth.ListClientsAsync();
+        ClientInfo app = clients.Single(static client => client.Entity == "client.app");
+        CertificateInfo valid = Assert.Single(app.Certificates, static certificate => !certificate.Revoked);
+        Assert.Equal(CredentialIds.Format(kept.Credential.KeyId), valid.Id);
+        Assert.Empty(clients.SelectMany(static client => client.Tokens));
+
+        await cluster.CairnAsync("auth", "revoke", "client.app");
+        CliResult repetition = await cluster.TryCairnAsync("auth", "revoke-others");
+        ErrorAssert.Printed(ErrorCode.CertificateRejected, repetition.Error, "client.app");
     }
 
     private static Task WaitUntilMonitorHasSavedLastStepAsync(InProcessCluster cluster)

@@ -47,7 +47,7 @@ public static class UnitFormatter
             return "-";
         }
 
-        DateTimeOffset localTime = DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime();
+        DateTimeOffset localTime = Timestamp.FromUnixMs(unixMs).ToLocalTime();
         return Timestamp.Format(localTime);
     }
 

@@ -7,9 +7,22 @@ namespace Cairn.Common;
 /// </summary>
 public static class Timestamp
 {
+    /// <summary>A day is left for the conversion to any time zone.</summary>
+    private static readonly long MaxUnixMs = DateTimeOffset.MaxValue.AddDays(-1).ToUnixTimeMilliseconds();
+
     public static string Format(DateTimeOffset time) =>
         time.ToString("yyyy-MM-dd'T'HH:mm:sszzz", CultureInfo.InvariantCulture);
 
     /// <summary>Formats a time in UTC, for daemons, which do not know the reader's time zone.</summary>
-    public static string FormatUtc(long unixMs) => Format(DateTimeOffset.FromUnixTimeMilliseconds(unixMs));
+    public static string FormatUtc(long unixMs) => Format(FromUnixMs(unixMs));
+
+    /// <summary>
+    /// Converts any number to a time between the years 1970 and 9999. A forged record must not keep the others from being
+    /// shown.
+    /// </summary>
+    public static DateTimeOffset FromUnixMs(long unixMs)
+    {
+        long clampedMs = Math.Clamp(unixMs, 0, MaxUnixMs);
+        return DateTimeOffset.FromUnixTimeMilliseconds(clampedMs);
+    }
 }

@@ -31,5 +31,12 @@ public sealed class UnitFormatterTests
         Assert.Equal(text, UnitFormatter.FormatDuration(TimeSpan.FromSeconds(seconds)));
 
     [Fact]
+    public void A_time_beyond_the_calendar_is_shown_as_its_end()
+    {
+        Assert.StartsWith("9999-12-3", UnitFormatter.FormatTimestamp(long.MaxValue));
+        Assert.StartsWith("9999-12-3", Cairn.Common.Timestamp.FormatUtc(long.MaxValue));
+    }
+
+    [Fact]
     public void A_percentage_of_zero_total_is_zero() => Assert.Equal("0.000", UnitFormatter.FormatPercent(0, 0));
 }

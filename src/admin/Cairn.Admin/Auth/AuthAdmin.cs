@@ -224,6 +224,19 @@ public sealed class AuthAdmin
         return await _monitors.ApplyAsync(new Command { AuthRevokeOne = revoke }, cancellationToken);
     }
 
+    /// <summary>
+    /// Revokes every unused join token, and every certificate that the monitors list and that is not in
+    /// <see cref="TlsDirectory"/>. It can be repeated after a failure.
+    /// </summary>
+    /// <param name="confirm">Whether to proceed. Otherwise the error names the entities that would be affected.</param>
+    /// <exception cref="AdminException">
+    /// A CA rotation is in progress, a revocation was refused, or a certificate in the directory has been revoked.
+    /// </exception>
+    public Task<RevokedKeyCounts> RevokeOthersAsync(
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    ) => new OtherKeysRevocation(_monitors).RunAsync(confirm, cancellationToken);
+
     /// <summary>Adds a client. It also needs a certificate.</summary>
     public Task<CommandOutcome> AddClientAsync(
         string client,

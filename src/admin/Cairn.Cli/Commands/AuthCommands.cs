@@ -86,6 +86,7 @@ internal static class AuthCommands
             DefineJoin(),
             DefineRenew(),
             DefineRevoke(),
+            DefineRevokeOthers(),
         ];
 
     private static Command[] Clients => [DefineAdd(), DefineCaps(), DefineGet(), DefineList(), DefineRemove()];
@@ -298,6 +299,23 @@ internal static class AuthCommands
         return cli.ShowAsync(cli.Admin.Auth.RevokeAsync(entity, confirm, stolenSince, cli.Token));
     }
 
+    private static Command DefineRevokeOthers() =>
+        Define(
+            "revoke-others",
+            "Revoke all join tokens, and all certificates that are not in the TLS directory. "
+                + "Use this after the theft of the CA key or a monitor's key, as the threat model describes.",
+            Confirm("Proceed, and lock out every daemon and client whose certificate is not in that directory."),
+            RevokeOthersAsync
+        );
+
+    private static async Task RevokeOthersAsync(Invocation cli, bool confirm)
+    {
+        RevokedKeyCounts counts = await cli.Admin.Auth.RevokeOthersAsync(confirm, cli.Token);
+        string message =
+            $"certificates revoked: {counts.Certificates}; join tokens revoked: {counts.Tokens}; certificates kept: {counts.Kept}";
+        await cli.Show(counts, _ => [message]);
+    }
+
     private static Command DefineAdd() =>
         Define(
             "add",
@@ -400,7 +418,7 @@ internal static class AuthCommands
     /// </summary>
     private static IEnumerable<string> FormatClient(ClientInfo client)
     {
-        yield return client.Entity;
+        yield return PrintableText.Sanitize(client.Entity);
 
         if (client.Mon.Length > 0)
         {
@@ -420,7 +438,8 @@ internal static class AuthCommands
         foreach (JoinTokenInfo token in client.Tokens)
         {
             string expires = FormatTimestamp(token.ExpiresUnixMs);
-            yield return $"\ttoken {token.Id}: created by {token.CreatedBy}, expires {expires}";
+            string creator = PrintableText.Sanitize(token.CreatedBy);
+            yield return $"\ttoken {token.Id}: created by {creator}, expires {expires}";
         }
 
         foreach (CertificateInfo certificate in client.Certificates)
@@ -429,7 +448,7 @@ internal static class AuthCommands
             foreach (KeyUseInfo use in certificate.Lineage.Reverse())
             {
                 string key = use.Id is null ? use.Entity : $"{use.Entity} (certificate {use.Id})";
-                yield return $"\t\tobtained through {key} at {FormatTimestamp(use.UnixMs)}";
+                yield return $"\t\tobtained through {PrintableText.Sanitize(key)} at {FormatTimestamp(use.UnixMs)}";
             }
         }
     }
@@ -439,7 +458,8 @@ internal static class AuthCommands
         string state = FormatState(certificate);
         string issued = FormatTimestamp(certificate.IssuedUnixMs);
         string expires = FormatTimestamp(certificate.ExpiresUnixMs);
-        return $"\tcertificate {certificate.Id}: {state}, issued {issued} to {certificate.Address}, expires {expires}";
+        string address = PrintableText.Sanitize(certificate.Address);
+        return $"\tcertificate {certificate.Id}: {state}, issued {issued} to {address}, expires {expires}";
     }
 
     private static string FormatState(CertificateInfo certificate) =>

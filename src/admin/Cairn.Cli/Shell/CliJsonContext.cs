@@ -54,6 +54,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(InconsistentPg))]
 [JsonSerializable(typeof(IssuedCertificate))]
 [JsonSerializable(typeof(JoinToken))]
+[JsonSerializable(typeof(RevokedKeyCounts))]
 [JsonSerializable(typeof(JoinResult))]
 [JsonSerializable(typeof(IReadOnlyList<HostToken>))]
 [JsonSerializable(typeof(JsonElement))]
