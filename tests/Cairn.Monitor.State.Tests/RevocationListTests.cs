@@ -406,6 +406,24 @@ public sealed class RevocationListTests
     }
 
     [Fact]
+    public void An_oversized_record_of_a_certificate_is_refused()
+    {
+        CertificateRecord record = new()
+        {
+            Entity = Web,
+            KeyId = 1,
+            Address = new string('x', 2000),
+        };
+
+        ChangeResult issue = _world.Command(new Command { AuthIssue = new() { Certificate = record } });
+        ChangeResult renewal = _world.Command(new Command { AuthRenew = new() { Certificate = record } });
+
+        ErrorAssert.Mentions(issue.Message, "must not be larger");
+        ErrorAssert.Mentions(renewal.Message, "must not be larger");
+        Assert.Empty(_world.State.Certificates.Of(Web));
+    }
+
+    [Fact]
     public void Only_the_latest_revoked_certificates_stay_listed()
     {
         for (ulong key = 1; key <= 30; key++)

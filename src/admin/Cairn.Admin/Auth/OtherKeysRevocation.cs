@@ -11,7 +11,7 @@ using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 namespace Cairn.Admin.Auth;
 
 /// <summary>
-/// Revokes every join token, and every certificate that is not in this client's TLS directory. It ends the lockout of a
+/// Revokes every join token, and every listed certificate that is not in this client's TLS directory. It ends the lockout of a
 /// thief who has had the CA key or a monitor's key. That thief can have forged any detail of the monitors' records, so only
 /// the local files decide what is kept.
 /// </summary>
@@ -73,7 +73,7 @@ internal sealed class OtherKeysRevocation(MonitorConnection monitors)
         throw new AdminException(
             ErrorCode.Refused,
             $"certificates or join tokens of {FormatEntities(others)} are still valid; "
-                + "revoke all keys of those entities with 'cairn auth revoke', and run this command again"
+                + "follow the advice of each refusal, and run this command again"
         );
     }
 
@@ -151,18 +151,22 @@ internal sealed class OtherKeysRevocation(MonitorConnection monitors)
         );
         foreach (CertificateRecord record in listing.Certificates)
         {
+            // No token yields a certificate without a key ID, and such a record cannot be revoked.
             bool isRevoked = map.Revocations.IsRevoked(record.Entity, record.Generation, record.KeyId);
-            if (!isRevoked && !kept.Contains((record.Entity, record.KeyId)))
+            if (record.KeyId == 0 || isRevoked || kept.Contains((record.Entity, record.KeyId)))
             {
-                others.Add(
-                    new AuthRevokeOne
-                    {
-                        Entity = record.Entity,
-                        KeyId = record.KeyId,
-                        Confirm = true,
-                    }
-                );
+                continue;
             }
+
+            // The latest possible time of theft revokes only this key. Its forged descendants may include the kept ones.
+            AuthRevokeOne revocation = new()
+            {
+                Entity = record.Entity,
+                KeyId = record.KeyId,
+                StolenSinceUnixMs = long.MaxValue,
+                Confirm = true,
+            };
+            others.Add(revocation);
         }
 
         return others;

@@ -302,7 +302,7 @@ internal static class AuthCommands
     private static Command DefineRevokeOthers() =>
         Define(
             "revoke-others",
-            "Revoke all join tokens, and all certificates that are not in the TLS directory. "
+            "Revoke all join tokens, and all certificates in 'cairn auth ls' that are not in the TLS directory. "
                 + "Use this after the theft of the CA key or a monitor's key, as the threat model describes.",
             Confirm("Proceed, and lock out every daemon and client whose certificate is not in that directory."),
             RevokeOthersAsync

@@ -15,6 +15,9 @@ internal static class CertificateHandler
     /// <summary>The number of individually revoked certificates is limited because every full map lists them.</summary>
     private const int MaxRevokedKeys = 10_000;
 
+    /// <summary>A genuine record is far smaller. Forged ones must not make the list too large to be read.</summary>
+    private const int MaxRecordBytes = 1024;
+
     /// <summary>Records a certificate that the sender signs with the CA key.</summary>
     public static ChangeResult Issue(Draft draft, AuthIssue command, Sender? sender)
     {
@@ -23,6 +26,7 @@ internal static class CertificateHandler
         bool leadsToRevocation = !command.KeepExisting || command.PreparesRevocation;
 
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity);
+        refusal ??= CheckRecordSize(command.Certificate);
         refusal ??= CheckHasCaKey(sender);
         refusal ??= Lineage.CheckLength(draft, sender);
         refusal ??= CheckRoom(draft, entity, keepsExisting: !leadsToRevocation);
@@ -175,6 +179,7 @@ internal static class CertificateHandler
     {
         CertificateRecord record = command.Certificate ?? new CertificateRecord();
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(record.Entity);
+        refusal ??= CheckRecordSize(record);
         if (refusal is not null)
         {
             return refusal;
@@ -219,6 +224,17 @@ internal static class CertificateHandler
         }
 
         return command.HasTokenId ? RevokeToken(draft, command.Entity, command.TokenId) : RevokeKey(draft, command);
+    }
+
+    /// <summary>Returns the refusal if the record of a certificate is too large to be listed, or null.</summary>
+    public static ChangeResult? CheckRecordSize(CertificateRecord? record)
+    {
+        if (record is null || record.CalculateSize() <= MaxRecordBytes)
+        {
+            return null;
+        }
+
+        return ChangeResult.Invalid($"the record of a certificate must not be larger than {MaxRecordBytes} bytes");
     }
 
     /// <summary>Returns the refusal if the monitors cannot list another certificate for the entity, or null.</summary>
@@ -332,10 +348,12 @@ internal static class CertificateHandler
             return null;
         }
 
+        // That entity may have no listed certificate, so nothing else would show it.
+        string largest = revocations.Keys.CountBy(static key => key.Entity).MaxBy(static count => count.Value).Key;
         return ChangeResult.Refused(
             ErrorCode.LimitExceeded,
             $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; "
-                + "revoking all certificates of an entity frees its entries"
+                + $"revoking all certificates of an entity frees its entries, and {largest} has the most"
         );
     }
 

@@ -121,6 +121,7 @@ internal static class JoinTokenHandler
             GetTimeOfTheft(token)
         );
         ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
+        refusal ??= CertificateHandler.CheckRecordSize(command.Certificate);
         if (refusal is not null)
         {
             return refusal;
