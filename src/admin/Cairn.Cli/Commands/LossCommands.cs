@@ -1,5 +1,6 @@
 using Cairn.Admin.Losses;
 using Cairn.Cli.Shell;
+using Cairn.Common;
 
 namespace Cairn.Cli.Commands;
 
@@ -187,9 +188,5 @@ internal static class LossCommands
     }
 
     /// <summary>Lists the first few items. The JSON output has all of them.</summary>
-    private static string Abbreviate(IReadOnlyList<string> items)
-    {
-        string listed = string.Join(", ", items.Take(MaxListedItems));
-        return items.Count > MaxListedItems ? $"{listed} and {items.Count - MaxListedItems} more" : listed;
-    }
+    private static string Abbreviate(IReadOnlyList<string> items) => NameList.Abbreviate(items, MaxListedItems);
 }

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -104,13 +105,7 @@ internal static class CaRotationHandler
             return null;
         }
 
-        string names = string.Join(", ", clients.Take(MaxNamedClients));
-        if (clients.Length > MaxNamedClients)
-        {
-            names += $" and {clients.Length - MaxNamedClients} more (see 'cairn auth ls')";
-        }
-
-        return names;
+        return NameList.Abbreviate(clients, MaxNamedClients, "see 'cairn auth ls'");
     }
 
     /// <summary>

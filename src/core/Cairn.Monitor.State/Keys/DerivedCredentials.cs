@@ -391,9 +391,7 @@ internal sealed class DerivedCredentials
     private static string Format(IReadOnlyCollection<string> entities)
     {
         // A monitor's key needs further steps, so a thief must not be able to push it out of the list with other keys.
-        IEnumerable<string> monitorsFirst = entities.OrderByDescending(IsMonitor);
-        string named = string.Join(", ", monitorsFirst.Take(MaxNamedEntities));
-        int omittedCount = entities.Count - MaxNamedEntities;
-        return omittedCount > 0 ? $"{named} and {omittedCount} more (see 'cairn auth ls')" : named;
+        string[] monitorsFirst = [.. entities.OrderByDescending(IsMonitor)];
+        return NameList.Abbreviate(monitorsFirst, MaxNamedEntities, "see 'cairn auth ls'");
     }
 }
