@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 
@@ -23,7 +24,7 @@ internal static class NamespaceLockReader
             writer.Entity,
             ClientId: writer.Incarnation,
             writer.Host,
-            Since: DateTimeOffset.FromUnixTimeMilliseconds(writer.SinceUnixMs),
+            Since: Timestamp.FromUnixMs(writer.SinceUnixMs),
             Epoch: writer.Since.Value,
             writer.Attachment,
             writer.IsShared

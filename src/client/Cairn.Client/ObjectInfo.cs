@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects;
 
 namespace Cairn.Client;
@@ -9,5 +10,5 @@ namespace Cairn.Client;
 public readonly record struct ObjectInfo(long Size, DateTimeOffset Modified, ObjectVersion Version)
 {
     internal ObjectInfo(ObjectStat stat)
-        : this((long)stat.Size, DateTimeOffset.FromUnixTimeMilliseconds(stat.ModifiedUnixMs), new(stat.Version)) { }
+        : this((long)stat.Size, Timestamp.FromUnixMs(stat.ModifiedUnixMs), new(stat.Version)) { }
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes;
@@ -208,7 +209,7 @@ public sealed record VolumeInfo
             DataEnd = (long)Math.Max(sizes.Size, sizes.PreviousSize),
             IsOlderThanLoss = snapshot != 0 && record.MayHaveLostDataSince(snapshot),
             ObjectSize = (int)record.ObjectSize,
-            Created = DateTimeOffset.FromUnixTimeMilliseconds(record.CreatedUnixMs),
+            Created = Timestamp.FromUnixMs(record.CreatedUnixMs),
             Limits = new VolumeLimits((long)record.OperationsPerSecond, (long)record.BytesPerSecond),
             HasStrictLock = record.StrictLock,
             Labels = record.Labels.DistinctBy(static l => l.Name).ToDictionary(static l => l.Name, static l => l.Value),
@@ -222,7 +223,7 @@ public sealed record VolumeInfo
             MirrorRole = (MirrorRole)(record.Mirror?.Role ?? 0),
             MirrorName = record.Mirror?.Target ?? "",
             MirrorSource = source is null ? "" : $"{source.Pool}/{source.Name}",
-            Synchronized = synchronizedMs > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(synchronizedMs) : null,
+            Synchronized = synchronizedMs > 0 ? Timestamp.FromUnixMs(synchronizedMs) : null,
         };
     }
 
@@ -260,7 +261,7 @@ public sealed record VolumeInfo
             attachment.Entity,
             attachment.Client.Host,
             attachment.Client.Process,
-            DateTimeOffset.FromUnixTimeMilliseconds(attachment.SinceUnixMs),
+            Timestamp.FromUnixMs(attachment.SinceUnixMs),
             (long)attachment.Snapshot,
             attachment.Writable,
             attachment.IsWriter,

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
@@ -297,7 +298,7 @@ public sealed class VolumeSnapshots
             Id = (long)snapshot.Id,
             OriginalId = (long)(snapshot.Original == 0 ? snapshot.Id : snapshot.Original),
             Name = snapshot.Name,
-            Created = DateTimeOffset.FromUnixTimeMilliseconds(snapshot.CreatedUnixMs),
+            Created = Timestamp.FromUnixMs(snapshot.CreatedUnixMs),
             Clones = (int)snapshot.Clones,
             IsScheduled = snapshot.Scheduled,
             IsDiffBase = snapshot.DiffBase,

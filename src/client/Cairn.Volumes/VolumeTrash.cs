@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes;
@@ -65,7 +66,7 @@ public sealed class VolumeTrash
     private TrashedVolume ToTrashedVolume(VolumeDescription volume)
     {
         VolumeInfo info = VolumeInfo.From(_pool.Context, volume);
-        DateTimeOffset removed = DateTimeOffset.FromUnixTimeMilliseconds(volume.Record.Trash.RemovedUnixMs);
+        DateTimeOffset removed = Timestamp.FromUnixMs(volume.Record.Trash.RemovedUnixMs);
         return new TrashedVolume(info, removed, volume.Purging)
         {
             IsKeptForSnapshots = volume.Record.IsKeptForSnapshots,

@@ -7,8 +7,8 @@ namespace Cairn.Common;
 /// </summary>
 public static class Timestamp
 {
-    /// <summary>A day is left for the conversion to any time zone.</summary>
-    private static readonly long MaxUnixMs = DateTimeOffset.MaxValue.AddDays(-1).ToUnixTimeMilliseconds();
+    private static readonly long MinUnixMs = DateTimeOffset.MinValue.ToUnixTimeMilliseconds();
+    private static readonly long MaxUnixMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
 
     public static string Format(DateTimeOffset time) =>
         time.ToString("yyyy-MM-dd'T'HH:mm:sszzz", CultureInfo.InvariantCulture);
@@ -17,12 +17,12 @@ public static class Timestamp
     public static string FormatUtc(long unixMs) => Format(FromUnixMs(unixMs));
 
     /// <summary>
-    /// Converts any number to a time between the years 1970 and 9999. A forged record must not keep the others from being
-    /// shown.
+    /// Converts a stored time. A number outside of the years 1 to 9999 becomes the nearest valid time, because a forged
+    /// record must not keep the others from being shown.
     /// </summary>
     public static DateTimeOffset FromUnixMs(long unixMs)
     {
-        long clampedMs = Math.Clamp(unixMs, 0, MaxUnixMs);
+        long clampedMs = Math.Clamp(unixMs, MinUnixMs, MaxUnixMs);
         return DateTimeOffset.FromUnixTimeMilliseconds(clampedMs);
     }
 }

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Cairn.Backups.Archives;
+using Cairn.Common;
 
 namespace Cairn.Backups;
 
@@ -23,8 +24,7 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     public long Size => (IsOfBucket ? Record?.BucketBytes : Record?.Size) ?? 0;
 
     /// <summary>When its snapshot was taken, by the monitors' clock.</summary>
-    public DateTimeOffset? Created =>
-        Record is null ? null : DateTimeOffset.FromUnixTimeMilliseconds(Record.CreatedUnixMs);
+    public DateTimeOffset? Created => Record is null ? null : Timestamp.FromUnixMs(Record.CreatedUnixMs);
 
     /// <summary>The name of its snapshot, which the volume keeps until the next backup.</summary>
     public string Snapshot => Record?.Snapshot ?? "";

@@ -207,8 +207,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private static Job CreateGap(ActivePolicy policy, string path, string reason) =>
         new(policy.Name, policy.Record, policy.Schedule, path, Volume: null, new StatusRecord()) { Gap = reason };
 
-    private static DateTimeOffset? ToTime(long unixMs) =>
-        unixMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(unixMs);
+    private static DateTimeOffset? ToTime(long unixMs) => unixMs == 0 ? null : Timestamp.FromUnixMs(unixMs);
 
     /// <summary>Adds what the service has found by reading a volume's backups to its status.</summary>
     private static BackupStatus AddFindings(BackupStatus status, ChainEntry chain)

@@ -123,6 +123,16 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_forged_time_does_not_keep_a_bucket_from_being_shown()
+    {
+        BucketRecord bucket = await PlantAsync();
+        await _store.Catalog.UpdateBucketAsync(bucket, static record => record.CreatedMs = long.MaxValue, default);
+
+        ErrorAssert.Mentions(await _cluster.CairnAsync("s3", "buckets", "--format", "json"), "photos", "9999-12-31");
+        ErrorAssert.Mentions(await _cluster.CairnAsync("s3", "bucket", "info", "photos"), "alice");
+    }
+
+    [Fact]
     public async Task An_email_address_refers_only_to_the_user_who_has_it()
     {
         await _cluster.CairnAsync("s3", "user", "create", "bob", "--email", "bob@example.com");

@@ -3,6 +3,7 @@ using Cairn.Admin.Volumes;
 using Cairn.Buckets;
 using Cairn.Buckets.Losses;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Losses;
@@ -227,8 +228,7 @@ internal sealed class LossSurvey
             _ => "latest writes to objects",
         };
         string pool = _map.Pools.GetValueOrDefault(loss.Pg.Pool)?.Name ?? $"{loss.Pg.Pool}";
-        DateTimeOffset? accepted =
-            loss.Epoch == Epoch.None ? null : DateTimeOffset.FromUnixTimeMilliseconds(loss.UnixMs);
+        DateTimeOffset? accepted = loss.Epoch == Epoch.None ? null : Timestamp.FromUnixMs(loss.UnixMs);
         return new PgLoss(
             $"{loss.Pg}",
             pool,

@@ -981,7 +981,7 @@ public sealed class S3Admin
         return new S3BucketInfo(
             bucket.Name,
             bucket.Owner,
-            Created: DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedMs),
+            Created: Timestamp.FromUnixMs(bucket.CreatedMs),
             Versioning: $"{bucket.Versioning}".ToLowerInvariant(),
             usage.Objects,
             usage.Bytes,
@@ -1009,7 +1009,7 @@ public sealed class S3Admin
             return new S3ObjectInfo(item.Key, Bytes: null, Modified: null, Etag: null);
         }
 
-        DateTimeOffset modified = DateTimeOffset.FromUnixTimeMilliseconds(record.ModifiedMs);
+        DateTimeOffset modified = Timestamp.FromUnixMs(record.ModifiedMs);
         return new S3ObjectInfo(item.Key, record.Size, modified, record.Etag);
     }
 
@@ -1054,7 +1054,7 @@ public sealed class S3Admin
             MultipartUploads.MaxParts,
             token
         );
-        DateTimeOffset started = DateTimeOffset.FromUnixTimeMilliseconds(upload.ModifiedMs);
+        DateTimeOffset started = Timestamp.FromUnixMs(upload.ModifiedMs);
         long bytes = parts.Sum(static part => part.Blob.Size);
         return new S3UploadInfo(item.Key, upload.Id, item.Initiator, started, parts.Count, bytes);
     }

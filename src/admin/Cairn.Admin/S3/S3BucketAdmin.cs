@@ -276,10 +276,10 @@ public sealed class S3BucketAdmin
             item.IsLatest,
             version.IsDeleteMarker,
             version.Size,
-            DateTimeOffset.FromUnixTimeMilliseconds(version.ModifiedMs),
+            Timestamp.FromUnixMs(version.ModifiedMs),
             version.Owner,
             hasRetention ? version.RetentionMode : null,
-            hasRetention ? DateTimeOffset.FromUnixTimeMilliseconds(version.RetainUntilMs) : null,
+            hasRetention ? Timestamp.FromUnixMs(version.RetainUntilMs) : null,
             version.LegalHold
         );
     }

@@ -244,7 +244,7 @@ public sealed class S3EventAdmin
             return new S3EventBacklog(bucket, endpoint, Events: 0, Oldest: null, OldestKey: null);
         }
 
-        DateTimeOffset oldest = DateTimeOffset.FromUnixTimeMilliseconds(backlog.OldestMs);
+        DateTimeOffset oldest = Timestamp.FromUnixMs(backlog.OldestMs);
         return new S3EventBacklog(bucket, endpoint, backlog.Count, oldest, backlog.OldestKey);
     }
 

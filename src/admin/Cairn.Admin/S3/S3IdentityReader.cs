@@ -2,6 +2,7 @@ using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Policies;
 using Cairn.Buckets.Records;
+using Cairn.Common;
 
 namespace Cairn.Admin.S3;
 
@@ -104,12 +105,7 @@ internal sealed class S3IdentityReader(BucketStore store, CancellationToken toke
 
     private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 
-    /// <summary>A forged time that is out of range must not make the review fail.</summary>
-    private static DateTimeOffset? ToTime(long ms)
-    {
-        long clampedMs = Math.Clamp(ms, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
-        return ms == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(clampedMs);
-    }
+    private static DateTimeOffset? ToTime(long ms) => ms == 0 ? null : Timestamp.FromUnixMs(ms);
 
     private string GetState(AccessKeyRecord key)
     {

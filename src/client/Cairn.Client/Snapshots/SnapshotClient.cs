@@ -1,4 +1,5 @@
 using Cairn.Client.Objecter;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Snapshots;
@@ -78,5 +79,5 @@ internal static class SnapshotClient
     }
 
     private static SnapshotInfo ToSnapshotInfo(Snapshot snapshot) =>
-        new((long)snapshot.Id, DateTimeOffset.FromUnixTimeMilliseconds(snapshot.CreatedUnixMs));
+        new((long)snapshot.Id, Timestamp.FromUnixMs(snapshot.CreatedUnixMs));
 }

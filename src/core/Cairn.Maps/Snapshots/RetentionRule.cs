@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Common;
 
 namespace Cairn.Maps.Snapshots;
 
@@ -112,7 +113,7 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
             return secondsSinceFirstMonday / PeriodSeconds;
         }
 
-        DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(unixMs);
+        DateTimeOffset time = Timestamp.FromUnixMs(unixMs);
         long monthIndex = ((long)time.Year * MonthsPerYear) + time.Month - 1;
         return monthIndex / PeriodMonths;
     }

@@ -38,7 +38,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     public static string FormatTime(long unixMs, string format) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToString(format, CultureInfo.InvariantCulture);
+        Timestamp.FromUnixMs(unixMs).ToString(format, CultureInfo.InvariantCulture);
 
     public static string FormatUsers(IReadOnlyCollection<Attachment> users) =>
         FormatList(users.Select(FormatUser), users.Count);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Buckets.Catalog;
+using Cairn.Common;
 
 namespace Cairn.S3.Iam;
 
@@ -22,7 +23,7 @@ internal static class IamXml
     public static string GetVersionId(ManagedPolicyRecord policy) => $"v{policy.Version}";
 
     public static string FormatTime(long ms) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(ms).ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+        Timestamp.FromUnixMs(ms).ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 
     /// <summary>Formats a policy, which IAM returns with percent-encoding.</summary>
     public static XElement DescribeDocument(string name, string document) =>

@@ -112,15 +112,13 @@ internal static class S3Text
         );
 
     public static string FormatIsoTime(long ms) =>
-        DateTimeOffset
-            .FromUnixTimeMilliseconds(ms)
-            .ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+        Timestamp.FromUnixMs(ms).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
     /// <summary>Formats a time in ISO 8601 after truncating it to whole seconds.</summary>
     public static string FormatIsoSeconds(long ms) => FormatIsoTime(ms / 1000 * 1000);
 
     public static string FormatHttpTime(long ms) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(ms).ToString("R", CultureInfo.InvariantCulture);
+        Timestamp.FromUnixMs(ms).ToString("R", CultureInfo.InvariantCulture);
 
     public static bool HasPrefix(this string text, string prefix) => text.StartsWith(prefix, StringComparison.Ordinal);
 

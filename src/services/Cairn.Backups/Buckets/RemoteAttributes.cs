@@ -5,6 +5,7 @@ using Amazon.S3.Model;
 using Cairn.Backups.Stores;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
+using Cairn.Common;
 
 namespace Cairn.Backups.Buckets;
 
@@ -18,7 +19,7 @@ internal static class RemoteAttributes
     /// <summary>The metadata in which a copy records its origin, as SOURCE/INCARNATION/PLACE/VERSION/FINGERPRINT.</summary>
     private const string OriginHeader = MetadataPrefix + "cairn-origin";
 
-    public static DateTime ToTime(long unixMs) => DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime;
+    public static DateTime ToTime(long unixMs) => Timestamp.FromUnixMs(unixMs).UtcDateTime;
 
     /// <summary>Converts an entry of a listing of objects or of versions.</summary>
     public static ObjectRecord Parse(S3Object listed)
