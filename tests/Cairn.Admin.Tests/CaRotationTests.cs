@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Cairn.Admin.Auth;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Control;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps.Auth;
 using Cairn.Messaging.ControlPlane;
@@ -152,9 +153,9 @@ public sealed class CaRotationTests
 
         CliResult preview = await cluster.TryCairnAsync("auth", "revoke-others");
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, preview.Error, "client.admin, client.app");
-        RevokedKeyCounts counts = await admin.Auth.RevokeOthersAsync(confirm: true);
+        CommandOutcome outcome = await admin.Auth.RevokeOthersAsync(confirm: true);
 
-        Assert.Equal(new RevokedKeyCounts(Certificates: 1, Tokens: 1, Kept: 3), counts);
+        ErrorAssert.Mentions(outcome.Message, "kept 3", "client.admin, client.app");
         using EntityIdentity kept = EntityIdentity.Load(admin.Auth.TlsDirectory, EntityName.Client("app"));
         IReadOnlyList<ClientInfo> clients = await admin.Auth.ListClientsAsync();
         ClientInfo app = clients.Single(static client => client.Entity == "client.app");
@@ -165,6 +166,9 @@ public sealed class CaRotationTests
         await cluster.CairnAsync("auth", "revoke", "client.app");
         CliResult repetition = await cluster.TryCairnAsync("auth", "revoke-others");
         ErrorAssert.Printed(ErrorCode.CertificateRejected, repetition.Error, "client.app");
+
+        File.Delete(Path.Combine(admin.Auth.TlsDirectory, "ca.key"));
+        ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "revoke-others")).Error, "ca.key");
     }
 
     private static Task WaitUntilMonitorHasSavedLastStepAsync(InProcessCluster cluster)

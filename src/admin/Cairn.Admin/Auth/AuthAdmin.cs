@@ -226,16 +226,16 @@ public sealed class AuthAdmin
 
     /// <summary>
     /// Revokes every unused join token, and every certificate that the monitors list and that is not in
-    /// <see cref="TlsDirectory"/>. It can be repeated after a failure.
+    /// <see cref="TlsDirectory"/>, which must have the CA key. Either all are revoked, or none.
     /// </summary>
     /// <param name="confirm">Whether to proceed. Otherwise the error names the entities that would be affected.</param>
     /// <exception cref="AdminException">
-    /// A CA rotation is in progress, a revocation was refused, or a certificate in the directory has been revoked.
+    /// A CA rotation is in progress, a certificate in the directory has been revoked, or that of a monitor is missing.
     /// </exception>
-    public Task<RevokedKeyCounts> RevokeOthersAsync(
+    public Task<CommandOutcome> RevokeOthersAsync(
         bool confirm = false,
         CancellationToken cancellationToken = default
-    ) => new OtherKeysRevocation(_monitors).RunAsync(confirm, cancellationToken);
+    ) => OtherKeysRevocation.RunAsync(_monitors, confirm, cancellationToken);
 
     /// <summary>Adds a client. It also needs a certificate.</summary>
     public Task<CommandOutcome> AddClientAsync(

@@ -24,9 +24,6 @@ public sealed record IssuedCertificate(string Entity, string TlsDirectory, bool 
     public string? Id { get; init; }
 }
 
-/// <summary>The numbers of the certificates and join tokens that were revoked, and of the certificates that were kept.</summary>
-public sealed record RevokedKeyCounts(int Certificates, int Tokens, int Kept);
-
 /// <summary>The location of a certificate and its key: ENTITY.crt and ENTITY.key in the directory.</summary>
 public sealed record CertificateFiles(string Entity, string TlsDirectory);
 

@@ -305,16 +305,8 @@ internal static class AuthCommands
             "Revoke all join tokens, and all certificates in 'cairn auth ls' that are not in the TLS directory. "
                 + "Use this after the theft of the CA key or a monitor's key, as the threat model describes.",
             Confirm("Proceed, and lock out every daemon and client whose certificate is not in that directory."),
-            RevokeOthersAsync
+            (cli, confirm) => cli.ShowAsync(cli.Admin.Auth.RevokeOthersAsync(confirm, cli.Token))
         );
-
-    private static async Task RevokeOthersAsync(Invocation cli, bool confirm)
-    {
-        RevokedKeyCounts counts = await cli.Admin.Auth.RevokeOthersAsync(confirm, cli.Token);
-        string message =
-            $"certificates revoked: {counts.Certificates}; join tokens revoked: {counts.Tokens}; certificates kept: {counts.Kept}";
-        await cli.Show(counts, _ => [message]);
-    }
 
     private static Command DefineAdd() =>
         Define(

@@ -54,7 +54,6 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(InconsistentPg))]
 [JsonSerializable(typeof(IssuedCertificate))]
 [JsonSerializable(typeof(JoinToken))]
-[JsonSerializable(typeof(RevokedKeyCounts))]
 [JsonSerializable(typeof(JoinResult))]
 [JsonSerializable(typeof(IReadOnlyList<HostToken>))]
 [JsonSerializable(typeof(JsonElement))]

@@ -239,6 +239,9 @@ public static class AuthorizationTable
                 Right.Administer
             ),
 
+            // The sender chooses the keys that are valid afterward.
+            Action.AuthRevokeOthers => new(Right.Administer, GrantsAccess: true),
+
             // These report a certificate that a monitor signs.
             Action.AuthRedeemToken or Action.AuthRenew => new(Right.Monitor),
 

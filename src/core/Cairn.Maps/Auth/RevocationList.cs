@@ -29,7 +29,8 @@ public sealed record RevocationList
 
     /// <summary>
     /// For each entity whose latest revocation was caused by a new certificate, the ID of that certificate's key. The
-    /// earlier certificates for that same key remain valid, so one can be stored before anything is revoked.
+    /// earlier certificates for that same key remain valid, so one can be stored before anything is revoked. The keys
+    /// that <c>auth revoke-others</c> keeps are spared in the same way.
     /// </summary>
     public ImmutableSortedDictionary<string, ulong> SparedKeys { get; init; } =
         ImmutableSortedDictionary.Create<string, ulong>(StringComparer.Ordinal);

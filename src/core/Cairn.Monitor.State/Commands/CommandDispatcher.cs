@@ -104,6 +104,11 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
             Command.ActionOneofCase.AuthRevoke => KeyRevocationHandler.Revoke(draft, command.AuthRevoke),
             Command.ActionOneofCase.AuthRevokeOne => CertificateHandler.RevokeOne(draft, command.AuthRevokeOne),
+            Command.ActionOneofCase.AuthRevokeOthers => OtherKeysHandler.Revoke(
+                draft,
+                command.AuthRevokeOthers,
+                sender
+            ),
             Command.ActionOneofCase.AuthIssue => CertificateHandler.Issue(draft, command.AuthIssue, sender),
             Command.ActionOneofCase.AuthRenew => CertificateHandler.Renew(draft, command.AuthRenew),
             Command.ActionOneofCase.AuthCreateToken => JoinTokenHandler.Create(draft, command.AuthCreateToken, sender),

@@ -52,8 +52,7 @@ internal static class CertificateHandler
     /// </summary>
     private static ChangeResult? CheckHasCaKey(Sender? sender)
     {
-        // Only the CA key signs a certificate without a key ID. Release 0.1 did not record the certificate.
-        if (sender?.Certificate is null || sender.Certificate.KeyId == 0)
+        if (HasCaKey(sender))
         {
             return null;
         }
@@ -63,6 +62,9 @@ internal static class CertificateHandler
             "only a host that has the CA key can register a certificate; use a join token instead"
         );
     }
+
+    /// <summary>Only the CA key signs a certificate without a key ID. Release 0.1 did not record the certificate.</summary>
+    public static bool HasCaKey(Sender? sender) => sender?.Certificate is null || sender.Certificate.KeyId == 0;
 
     /// <summary>Checks that a new certificate can revoke the other certificates of its entity.</summary>
     /// <param name="stolenSinceUnixMs">When those were stolen, or null if they were not.</param>
@@ -245,8 +247,10 @@ internal static class CertificateHandler
             return null;
         }
 
-        // The administrator's first key is not listed, and a thief must not prevent its replacement by filling the list.
-        if (entity == ClientCaps.Administrator && !keepsExisting && !draft.IsFromRelease01)
+        // The first keys of the administrator and of the daemons may not be listed, and a thief must not prevent their
+        // replacement by filling the list.
+        bool isEssential = KeyRevocationHandler.IsAdministratorOrDaemon(draft.Map, entity);
+        if (isEssential && !keepsExisting && !draft.IsFromRelease01)
         {
             return null;
         }

@@ -276,7 +276,7 @@ internal static partial class KeyRevocationHandler
         return next == uint.MaxValue ? next : next + 1;
     }
 
-    private static void MarkDownIfOsd(Draft draft, string entity)
+    public static void MarkDownIfOsd(Draft draft, string entity)
     {
         OsdId? osd = ParseOsdEntity(entity);
         if (osd is not null)
@@ -319,7 +319,7 @@ internal static partial class KeyRevocationHandler
         bool isFull = generations.Count >= MaxEntities && !generations.ContainsKey(entity);
 
         // The limit does not apply to an entity that exists, or a thief could prevent the lockout by filling the list.
-        bool exists = entity == ClientCaps.Administrator || IsKnownEntity(draft, entity);
+        bool exists = IsAdministratorOrDaemon(draft.Map, entity) || IsKnownEntity(draft, entity);
         if (isFull && (!exists || draft.IsFromRelease01))
         {
             return ChangeResult.Refused(
@@ -436,6 +436,18 @@ internal static partial class KeyRevocationHandler
     {
         OsdId? osd = ParseOsdEntity(entity);
         return osd is null ? IsMonitorMember(map, entity) : map.IsUp(osd.Value);
+    }
+
+    /// <summary>Whether the entity is the administrator, or a monitor or an OSD in the map.</summary>
+    public static bool IsAdministratorOrDaemon(OsdMap map, string entity)
+    {
+        OsdId? osd = ParseOsdEntity(entity);
+        if (osd is not null)
+        {
+            return map.GetOsd(osd.Value) is not null;
+        }
+
+        return entity == ClientCaps.Administrator || IsMonitorMember(map, entity);
     }
 
     public static bool IsMonitorMember(OsdMap map, string entity) =>

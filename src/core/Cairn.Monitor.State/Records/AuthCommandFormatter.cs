@@ -24,6 +24,7 @@ internal static class AuthCommandFormatter
             Action.AuthRenew => $"auth renew (as {command.AuthRenew.Certificate?.Entity})",
             Action.AuthRevoke => FormatRevoke(command.AuthRevoke),
             Action.AuthRevokeOne => FormatRevokeOne(command.AuthRevokeOne),
+            Action.AuthRevokeOthers => $"auth revoke-others{FormatConfirmFlag(command.AuthRevokeOthers.Confirm)}",
             Action.AuthCreateToken => FormatCreateToken(command.AuthCreateToken),
             Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
             Action.AuthSetTrustedCas => FormatRotation(command.AuthSetTrustedCas),
