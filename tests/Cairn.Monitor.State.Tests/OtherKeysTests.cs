@@ -18,7 +18,7 @@ public sealed class OtherKeysTests
     private static readonly string[] OwnEntities = ["mon.a", "osd.0", "osd.1", "client.web"];
 
     private readonly World _world = World.WithOsds(3);
-    private readonly List<KeptKey> _own = [];
+    private readonly List<CertificateRecord> _own = [];
 
     public OtherKeysTests()
     {
@@ -33,8 +33,8 @@ public sealed class OtherKeysTests
     [Fact]
     public void Only_the_named_keys_stay_valid_and_listed()
     {
-        KeptKey[] others = [.. OwnEntities.Append("osd.2").Select(entity => Issue(entity, ThiefKeyId))];
-        KeptKey[] all = [.. others, Issue("client.thief", OwnKeyId)];
+        CertificateRecord[] others = [.. OwnEntities.Append("osd.2").Select(entity => Issue(entity, ThiefKeyId))];
+        CertificateRecord[] all = [.. others, Issue("client.thief", OwnKeyId)];
         CreateToken("client.invited");
 
         ResultAssert.Is(ErrorCode.ConfirmationRequired, RevokeOthers(_own, confirm: false), "client.invited", "osd.2");
@@ -64,12 +64,26 @@ public sealed class OtherKeysTests
     }
 
     [Fact]
+    public void A_forged_lineage_does_not_let_the_revocation_of_the_thief_reach_a_kept_key()
+    {
+        CertificateRecord forged = new(_own[^1]);
+        forged.Lineage.Add(new Maps.Wire.KeyUse { Entity = "client.thief", KeyId = ThiefKeyId });
+        _world.State = _world.State with { Certificates = Keys.CertificateRegistry.Restore([forged]) };
+        Assert.Null(RevokeOthers([.. _own[..^1], forged]).Code);
+
+        AuthRevoke revoke = new() { Entity = "client.thief", Confirm = true };
+        Assert.Null(_world.Command(new Command { AuthRevoke = revoke }).Code);
+
+        Assert.False(IsRevoked(forged));
+    }
+
+    [Fact]
     public void A_key_that_the_thief_has_spared_without_a_record_is_revoked()
     {
-        KeptKey hidden = Issue("client.thief", ThiefKeyId);
+        CertificateRecord hidden = Issue("client.thief", ThiefKeyId);
         Assert.Null(RevokeOthers(_own).Code);
         Issue("client.thief", keyId: 3);
-        KeptKey claim = new(hidden) { Generation = _world.Map.GetNextCertGeneration(hidden.Entity) };
+        CertificateRecord claim = new(hidden) { Generation = _world.Map.GetNextCertGeneration(hidden.Entity) };
         Assert.Null(RevokeOthers([.. _own, claim]).Code);
         Assert.False(IsRevoked(hidden));
 
@@ -105,7 +119,7 @@ public sealed class OtherKeysTests
     [Fact]
     public void An_administrator_without_the_CA_key_cannot_choose_the_valid_keys()
     {
-        KeptKey admin = Issue(ClientCaps.Administrator, OwnKeyId);
+        CertificateRecord admin = Issue(ClientCaps.Administrator, OwnKeyId);
         SenderCertificate certificate = new()
         {
             Entity = admin.Entity,
@@ -147,18 +161,19 @@ public sealed class OtherKeysTests
         return new Command { AuthRenew = new AuthRenew { Certificate = record } };
     }
 
-    private static Command CreateCommand(IEnumerable<KeptKey> kept, bool confirm)
+    private static Command CreateCommand(IEnumerable<CertificateRecord> kept, bool confirm)
     {
         AuthRevokeOthers revoke = new() { Kept = { kept }, Confirm = confirm };
         return new Command { AuthRevokeOthers = revoke };
     }
 
-    private ChangeResult RevokeOthers(IEnumerable<KeptKey> kept, bool confirm = true) =>
+    private ChangeResult RevokeOthers(IEnumerable<CertificateRecord> kept, bool confirm = true) =>
         _world.Command(CreateCommand(kept, confirm));
 
-    private bool IsRevoked(KeptKey key) => _world.Map.Revocations.IsRevoked(key.Entity, key.Generation, key.KeyId);
+    private bool IsRevoked(CertificateRecord key) =>
+        _world.Map.Revocations.IsRevoked(key.Entity, key.Generation, key.KeyId);
 
-    private KeptKey Issue(string entity, ulong keyId, bool keepsExisting = true)
+    private CertificateRecord Issue(string entity, ulong keyId, bool keepsExisting = true)
     {
         AuthIssue issue = new()
         {
@@ -168,7 +183,7 @@ public sealed class OtherKeysTests
         };
         ChangeResult result = _world.Command(new Command { AuthIssue = issue });
         Assert.Equal(CommandStatus.Ok, result.Status);
-        return new KeptKey
+        return new CertificateRecord
         {
             Entity = entity,
             KeyId = keyId,

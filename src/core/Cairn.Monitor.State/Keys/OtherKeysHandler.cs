@@ -14,7 +14,7 @@ namespace Cairn.Monitor.State.Keys;
 /// </summary>
 /// <remarks>
 /// That thief can have forged any record and filled any list. The revocation is therefore one log entry that no limit
-/// refuses. It follows no lineage, revokes by generation instead of by key, and deletes the other records.
+/// refuses. It follows no lineage, revokes by generation instead of by key, and replaces all records with the command's.
 /// </remarks>
 internal static class OtherKeysHandler
 {
@@ -49,7 +49,7 @@ internal static class OtherKeysHandler
         RevokeAllBut(draft, holders, kept);
         if (command.Confirm)
         {
-            DeleteOtherRecords(draft, command);
+            draft.Certificates = CertificateRegistry.Restore(command.Kept.Select(RemoveLineage));
         }
 
         string outcome =
@@ -86,9 +86,10 @@ internal static class OtherKeysHandler
     {
         HashSet<string> entities = [];
         List<string> revoked = [];
-        foreach (KeptKey key in command.Kept)
+        foreach (CertificateRecord key in command.Kept)
         {
             ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(key.Entity);
+            refusal ??= CertificateHandler.CheckRecordSize(key);
             if (refusal is not null)
             {
                 return refusal;
@@ -201,19 +202,11 @@ internal static class OtherKeysHandler
         draft.Map = draft.Map with { Revocations = revocations };
     }
 
-    private static void DeleteOtherRecords(Draft draft, AuthRevokeOthers command)
+    /// <summary>The holder of the CA key vouches for a kept key, so no later revocation of another key may include it.</summary>
+    private static CertificateRecord RemoveLineage(CertificateRecord kept)
     {
-        List<CertificateRecord> records = [];
-        foreach (KeptKey key in command.Kept)
-        {
-            CertificateRecord? record = draft.Certificates.Find(key.Entity, key.KeyId);
-            if (record is not null)
-            {
-                // With a forged generation, the key would still appear to be valid after it has been revoked.
-                records.Add(new CertificateRecord(record) { Generation = key.Generation });
-            }
-        }
-
-        draft.Certificates = CertificateRegistry.Restore(records);
+        CertificateRecord record = new(kept);
+        record.Lineage.Clear();
+        return record;
     }
 }
