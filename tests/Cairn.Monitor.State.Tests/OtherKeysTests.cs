@@ -78,13 +78,10 @@ public sealed class OtherKeysTests
     }
 
     [Fact]
-    public void A_key_that_the_thief_has_spared_without_a_record_is_revoked()
+    public void A_spared_key_without_a_record_is_revoked()
     {
-        CertificateRecord hidden = Issue("client.thief", ThiefKeyId);
-        Assert.Null(RevokeOthers(_own).Code);
-        Issue("client.thief", keyId: 3);
-        CertificateRecord claim = new(hidden) { Generation = _world.Map.GetNextCertGeneration(hidden.Entity) };
-        Assert.Null(RevokeOthers([.. _own, claim]).Code);
+        CertificateRecord hidden = Issue("client.thief", ThiefKeyId, keepsExisting: false);
+        _world.State = _world.State with { Certificates = Keys.CertificateRegistry.Empty };
         Assert.False(IsRevoked(hidden));
 
         Assert.Null(RevokeOthers(_own).Code);

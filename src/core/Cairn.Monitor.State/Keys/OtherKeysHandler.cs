@@ -151,7 +151,7 @@ internal static class OtherKeysHandler
             }
         }
 
-        // The thief may have used this very command to spare a key that has no record.
+        // A spared key can lack a record, because a recovery of the monitors restores only the map.
         foreach ((string entity, ulong keyId) in revocations.SparedKeys)
         {
             if (!IsKept(kept, entity, keyId))
